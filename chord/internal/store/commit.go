@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -73,6 +74,7 @@ type commitQueue struct {
 	recentSync   atomic.Int64  // see RecentSyncLatency
 	quickest     time.Duration // see MinSyncLatency
 	since        time.Time     // when the committer took its current batch; zero if it has none
+	overtaken    bool          // the last batch has overtaken other requests
 	closed       bool
 	late         sync.WaitGroup // callbacks for calls made after close
 	linger       linger
@@ -111,7 +113,8 @@ func (q *commitQueue) rejectIfClosed(done func(error)) bool {
 	return true
 }
 
-// Commit queues a shard's writes and returns immediately. Writes become durable in the order of the calls.
+// Commit queues a shard's writes and returns immediately. A shard's writes become durable in the order of the
+// calls, and a call without writes completes after all earlier ones; see overtake.go.
 // done is then called once, with the Seq of the last write. An error, which is ErrClosed or wraps
 // ErrFailed, means that the writes are not known to be durable and will never be acknowledged.
 //
@@ -252,8 +255,9 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 		time.Sleep(wait)
 		q.mu.Lock()
 	}
+	most := cmp.Or(q.overtake(limit), len(q.requests))
 	n, calls, bytes := 0, 0, 0
-	for n < len(q.requests) && (n == 0 || q.requests[n-1].withNext || bytes+q.requests[n].bytes <= limit) {
+	for n < most && (n == 0 || q.requests[n-1].withNext || bytes+q.requests[n].bytes <= limit) {
 		bytes += q.requests[n].bytes
 		if !q.requests[n].withNext && !q.requests[n].lazy {
 			calls++
