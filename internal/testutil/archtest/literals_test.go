@@ -40,8 +40,8 @@ var ownedLiterals = []struct {
 	except        []string
 	pattern       *regexp.Regexp
 }{
-	// The kernel's /sys is not that of a host.
-	{"internal/host/hostkeys/", "", []string{"internal/base/freememory/"}, regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
+	// The kernel's /sys is not that of a host. The stores know the host's lock, and lie below package hostkeys.
+	{"internal/host/hostkeys/", "", []string{"internal/base/freememory/", "internal/base/ringkeys/idle.go"}, regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
 	{"internal/base/ringkeys/", "", nil, regexp.MustCompile(`^\\x00(ring"|access/)`)},
 	// Any of these errors can end a restore, which must then correct the claim.
 	{"internal/base/phrase/", componentDir, []string{protocols, store}, regexp.MustCompile(phrase.NothingChanged)},
