@@ -13,14 +13,16 @@ import (
 func TestFenceAppliesToAllWritesOfOneKeyspace(t *testing.T) {
 	ctx, ring := t.Context(), newRing(t)
 	own, other := newKeyspace(ring, testPrefix), newKeyspace(ring, "other/")
-	var old, current backend.Fence
-	for range 2 {
-		lock, err := ring.Lock(ctx, backend.LockOptions{Key: testPrefix + hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: hostTTL}})
+	raise := func(k keyspace, prefix string) backend.Fence {
+		lock, err := ring.Lock(ctx, backend.LockOptions{Key: prefix + hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: hostTTL}})
 		require.NoError(t, err)
-		old, current = current, backend.Fence{Key: hostkeys.ActiveLock, Token: backend.FenceOf(lock).Token}
-		require.NoError(t, own.Fence(ctx, current))
+		fence := backend.Fence{Key: hostkeys.ActiveLock, Token: lock.Token()}
+		require.NoError(t, k.Fence(ctx, fence))
 		require.NoError(t, lock.Unlock(ctx))
+		return fence
 	}
+	old := raise(other, "other/")
+	raise(own, testPrefix)
 
 	commit := func(k keyspace, write func(backend.Tx) error) error {
 		tx, err := k.Begin(ctx, backend.TxOptions{})
