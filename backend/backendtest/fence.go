@@ -247,6 +247,8 @@ func (c *check) requireFenced(fence backend.Fence) {
 		c.fails(w.do(), backend.Fenced, "")
 		require.Equal(c, index, c.get("k").ModifyIndex, w.name)
 	}
+	_, err := c.txn(backend.TxnOp{Verb: backend.VerbGet, Key: c.key("k"), Fence: fence})
+	c.fails(err, backend.Fenced, "")
 }
 
 // lockAndFence acquires a lock and fences off its former holders.

@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
@@ -36,6 +37,11 @@ func (s *Service) write(ctx context.Context, c register.Change, op backend.TxnOp
 func (s *Service) unraised(ctx context.Context, ops []backend.TxnOp) (unraised map[backend.Fence]bool, err error) {
 	for i := range ops {
 		fence := ops[i].Fence
+		if fence.Key != "" && readsOnly(ops) { // No owner sees the fence, so this node's table must be current.
+			if err := s.fencing.Refresh(ctx, fence.Key); err != nil {
+				return nil, errorAbout(ops[i].Key, err)
+			}
+		}
 		if _, known := unraised[fence]; known || s.fencing.Enforces(fence) {
 			continue
 		}
@@ -47,6 +53,10 @@ func (s *Service) unraised(ctx context.Context, ops []backend.TxnOp) (unraised m
 		}
 	}
 	return unraised, nil
+}
+
+func readsOnly(ops []backend.TxnOp) bool {
+	return !slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return verbs[op.Verb].Writes() })
 }
 
 // errorAbout returns err as the error of a single write to key, whichever key or operation has caused it.

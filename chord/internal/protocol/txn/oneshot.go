@@ -27,7 +27,7 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 	var id ID
 	var contested []string
 	var paused *pauses
-	if !slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) {
+	if !slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.Writes() }) {
 		paused = &pauses{}
 		defer paused.resume()
 	}
@@ -62,7 +62,7 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 
 // fitsVote reports whether the operations write, and name all of their keys.
 func fitsVote(ops []Op) bool {
-	return slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) &&
+	return slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.Writes() }) &&
 		!slices.ContainsFunc(ops, func(op Op) bool { return op.Verb == GetTree || op.Verb == DeleteTree })
 }
 

@@ -53,8 +53,8 @@ func (v Verb) String() string {
 	return fmt.Sprintf("verb %d", uint8(v))
 }
 
-// writes reports whether the verb can modify keys.
-func (v Verb) writes() bool {
+// Writes reports whether the verb can modify keys.
+func (v Verb) Writes() bool {
 	switch v {
 	case Set, CAS, Delete, DeleteCAS, DeleteTree, Lock, Unlock:
 		return true
@@ -108,7 +108,7 @@ func check(ops []Op) error {
 		if op.Session == "" && (op.Verb == Lock || op.Verb == Unlock) {
 			return &Error{Kind: Invalid, Key: op.Key, Message: fmt.Sprintf("operation %d, %v, needs a session", i, op.Verb)}
 		}
-		if op.Verb.writes() {
+		if op.Verb.Writes() {
 			bytes += len(op.Data)
 		}
 	}
