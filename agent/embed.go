@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // A Node runs in the process that called [Embed]. It also implements the other optional interfaces of package backend.
@@ -14,7 +15,7 @@ type Node interface {
 	backend.Backend
 	backend.Transactional
 	// Status reports the state of the node and of its ring.
-	Status(context.Context) (*backend.Status, error)
+	Status(context.Context) (*ringadmin.Status, error)
 	// Done is closed when the node has stopped, and Err then says why.
 	Done() <-chan struct{}
 	Err() error

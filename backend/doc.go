@@ -37,6 +37,7 @@
 //	chord                runs a node in the caller's own process
 //	backend/memory       a backend for a program's tests
 //	backend/backendtest  the conformance suite for another backend
+//	backend/ringadmin    a ring's status, members and backups, as an operator sees them
 //	backend/hosting      the core of an adapter for a host like Vault
 //	backend/vault        the adapter for Vault, a module of its own
 //	backend/openbao      the adapter for OpenBao, likewise

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"context"
 	"slices"
 	"strings"
 )
@@ -56,28 +55,6 @@ func (it *ListItem) Size() int {
 		return len(it.Name)
 	}
 	return len(it.Name) + len(it.Entry.Value)
-}
-
-// A StreamLister lists any number of keys in constant memory. It is as expensive as Instant, so use it only
-// for listings that are too long for List.
-type StreamLister interface {
-	// ListStream calls do with the keys that were under prefix at one instant during the call.
-	ListStream(ctx context.Context, prefix string, values bool, do func(ListWalk) error) error
-}
-
-// A ListWalk calls take for each key, in order, and stops at the first error. The item is valid only until
-// take returns, but take may retain its name and entry. A ListWalk may be called repeatedly until do
-// returns.
-type ListWalk func(take func(*ListItem) error) (ListWalked, error)
-
-// ListWalked summarizes a completed ListWalk.
-type ListWalked struct {
-	// Index is the same as ListResult.Index.
-	Index uint64
-	// UnderWay reports that changes were in progress at the cut. Each is included completely or not at all,
-	// but other readers may have observed them in a different order. If UnderWay is false, the listing is
-	// linearizable, like the result of List.
-	UnderWay bool
 }
 
 // EstimateCount estimates how many items like those in r fit into the given number of value bytes. The result is

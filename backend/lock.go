@@ -88,15 +88,6 @@ type LossReporter interface {
 	Err() error
 }
 
-// A TokenRenewer is a Lock that can get a greater fencing token without being released. A holder that then calls
-// Fencer.Fence knows that its earlier writes have taken effect or never will. The locks of rings, plugins and
-// HTTP clients implement it.
-type TokenRenewer interface {
-	// RenewToken returns once Token has grown. Others see that as a new acquisition by the same session. It fails
-	// with Invalid unless the lock has a session of its own. After UnknownOutcome, call it again.
-	RenewToken(ctx context.Context) error
-}
-
 // LockValue reports whether a session holds key as a lock and, if so, returns its value. The caller need
 // not be the holder.
 func LockValue(ctx context.Context, b Backend, key string) (value []byte, held bool, err error) {

@@ -45,14 +45,6 @@ type Transactional interface {
 	Begin(ctx context.Context, opts TxOptions) (Tx, error)
 }
 
-// A BoundedTransactional can limit what a one-shot transaction reads.
-type BoundedTransactional interface {
-	// TxnWithin is like Transactional.Txn, but fails with TooLarge and changes nothing if a get-tree would
-	// read more than treeBytes bytes of names and values. It may also fail for a smaller tree, because deleted
-	// keys and the backend's own overhead may count. Zero means no bound.
-	TxnWithin(ctx context.Context, ops []TxnOp, treeBytes int) (*TxnResult, error)
-}
-
 // Verb is the kind of an operation in a one-shot transaction. The names match Consul's /v1/txn.
 type Verb string
 

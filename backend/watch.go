@@ -28,12 +28,6 @@ type Watcher interface {
 	Watch(ctx context.Context, q WatchQuery) (index uint64, err error)
 }
 
-// IndexGetter is a backend that can report the index of a missing key as cheaply as it reads the key.
-type IndexGetter interface {
-	// GetWithIndex is like Backend.Get, and also returns the index of the key as Watch defines it.
-	GetWithIndex(ctx context.Context, key string, opts GetOptions) (e *Entry, index uint64, err error)
-}
-
 // Ordered is a backend that can report whether its indexes are totally ordered, meaning that every change
 // to any key has a higher index than all earlier changes. In that case the index of a prefix reflects every
 // change under it.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
@@ -32,7 +33,7 @@ func TestACLsSurviveTheLossOfAllRecords(t *testing.T) {
 		require.NotNil(t, readACLState(t, nodes[0], false))
 		require.NoError(t, core.Sleep(t.Context(), time.Second))
 
-		req := backend.RemoveRequest{Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Force: true, Confirm: true}
 		var survivors []*Node
 		for _, n := range nodes {
 			if n.core.State().Placement.Owns(n.core.ID, core.AccessPrefix+core.ACLState) {
@@ -57,7 +58,7 @@ func TestACLsSurviveTheLossOfAllRecords(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, listed.Items, 1)
 		}
-		require.NoError(t, survivors[0].ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
+		require.NoError(t, survivors[0].ReadInstant(within(t, testTimeout), func(at ringadmin.Instance) error {
 			saved, err := at.(interface {
 				Records() (*backend.ListResult, error)
 			}).Records()

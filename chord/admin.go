@@ -3,16 +3,16 @@ package chord
 import (
 	"context"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
-// Status implements backend.Admin.
-func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
+// Status implements ringadmin.Admin.
+func (n *Node) Status(ctx context.Context) (*ringadmin.Status, error) {
 	return n.health.Status(ctx)
 }
 
 // Health returns the node's status without Keys, DiskBytes and Repair. It is cheap enough for frequent probes.
-func (n *Node) Health() *backend.Status { return n.health.Health() }
+func (n *Node) Health() *ringadmin.Status { return n.health.Health() }
 
 // HasQuorum returns the Quorum field of the node's status. Unlike Status, it does not access the disk.
 func (n *Node) HasQuorum() bool { return n.health.HasQuorum() }
@@ -26,24 +26,24 @@ func (n *Node) Epoch() uint64 {
 	return st.Placement.Configuration().Epoch
 }
 
-// Members implements backend.Admin.
-func (n *Node) Members(ctx context.Context) ([]backend.Member, error) {
+// Members implements ringadmin.Admin.
+func (n *Node) Members(ctx context.Context) ([]ringadmin.Member, error) {
 	return n.health.Members(ctx)
 }
 
-// Locate implements backend.Admin.
-func (n *Node) Locate(ctx context.Context, key string) (*backend.Location, error) {
+// Locate implements ringadmin.Admin.
+func (n *Node) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
 	return n.health.Locate(ctx, key)
 }
 
 // Statuses asks the ring's members for their status, and returns the answers by member ID. It omits members
 // that do not answer promptly, or whose version does not support the request.
-func (n *Node) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
+func (n *Node) Statuses(ctx context.Context) (map[string]*ringadmin.Status, error) {
 	return n.health.Statuses(ctx)
 }
 
-// Ring implements backend.Admin. During a ring change it asks the members for their progress.
-func (n *Node) Ring(ctx context.Context) (*backend.Ring, error) {
+// Ring implements ringadmin.Admin. During a ring change it asks the members for their progress.
+func (n *Node) Ring(ctx context.Context) (*ringadmin.Ring, error) {
 	return n.health.Ring(ctx)
 }
 
@@ -57,23 +57,23 @@ func (n *Node) SetIntendedMembers(members int) {
 	n.health.SetIntendedMembers(members)
 }
 
-// Leave implements backend.Admin.
+// Leave implements ringadmin.Admin.
 func (n *Node) Leave(ctx context.Context) error {
 	return n.membership.Leave(ctx)
 }
 
-// Remove implements backend.Admin.
-func (n *Node) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+// Remove implements ringadmin.Admin.
+func (n *Node) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	return n.membership.Remove(ctx, req)
 }
 
-// Verify implements backend.Admin.
-func (n *Node) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+// Verify implements ringadmin.Admin.
+func (n *Node) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 	return n.repair.Verify(ctx, q)
 }
 
-// Compact implements backend.Compactor. It needs no quorum.
-func (n *Node) Compact(ctx context.Context) (*backend.CompactReport, error) {
+// Compact implements ringadmin.Compactor. It needs no quorum.
+func (n *Node) Compact(ctx context.Context) (*ringadmin.CompactReport, error) {
 	return n.gc.Compact(ctx)
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -78,12 +78,12 @@ func testLocate(t *testing.T) {
 	}
 	for i, n := range nodes {
 		key := fmt.Sprint("key ", i)
-		var loc *backend.Location
+		var loc *ringadmin.Location
 		var err error
 		eventually(t, func() bool { // a busy machine may briefly make a member suspect
 			loc, err = n.Locate(t.Context(), key)
 			require.NoError(t, err)
-			return !slices.ContainsFunc(loc.Owners, func(o backend.OwnerCopy) bool { return o.State == "suspect" })
+			return !slices.ContainsFunc(loc.Owners, func(o ringadmin.OwnerCopy) bool { return o.State == "suspect" })
 		}, "no owner is suspect")
 		require.Len(t, loc.Points, 5)
 		require.Len(t, loc.Owners, 3)

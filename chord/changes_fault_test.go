@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -225,7 +226,7 @@ func testFeedIsTooOldAfterForcedRemoval(t *testing.T) {
 	f := followFeed(t, nodes[0])
 	closeAndAwaitDead(t, nodes[0], nodes[1])
 	closeAndAwaitDead(t, nodes[0], nodes[2])
-	_, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m1", "m2"}, Force: true, Confirm: true})
+	_, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m1", "m2"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	awaitMembers(t, nodes[:1], "m0")
 	f.expectTooOld(nodes[0])

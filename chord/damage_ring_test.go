@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -110,10 +111,10 @@ func TestForcedRemovalNamesWhatDamageCosts(t *testing.T) {
 		_, err := nodes[0].Get(within(t, 30*time.Second), "5", backend.GetOptions{})
 		require.ErrorIs(t, err, backend.ErrNoQuorum)
 
-		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
 		report, err := nodes[0].Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
-		require.Equal(t, []backend.UnreadableKeys{{Member: nodes[1].cfg.Name, Count: 1, Keys: `"5"`}}, report.Unreadable)
+		require.Equal(t, []ringadmin.UnreadableKeys{{Member: nodes[1].cfg.Name, Count: 1, Keys: `"5"`}}, report.Unreadable)
 		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
 		values[5] = previous
 		values.requireAll(t, nodes[1])
@@ -136,7 +137,7 @@ func TestSoleSurvivorDropsItsDamage(t *testing.T) {
 		values.flip(t, nodes[0], 5)
 		survivor := startAgain(t, nodes[0])
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -168,7 +169,7 @@ func TestForcedRemovalBesideTwoDamagedTables(t *testing.T) {
 		values.flip(t, nodes[0], 9)
 		survivor := startAgain(t, nodes[0])
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -194,7 +195,7 @@ func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 			set := []backend.TxnOp{{Verb: backend.VerbSet, Key: "state", Value: state[0]}}
 			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), set))
 			require.NoError(t, core.Sleep(t.Context(), time.Second))
-			req := backend.RemoveRequest{Force: true, Confirm: true}
+			req := ringadmin.RemoveRequest{Force: true, Confirm: true}
 			for _, n := range nodes[survivors:] {
 				req.Names = append(req.Names, n.cfg.Name)
 			}
@@ -247,7 +248,7 @@ func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 			nodes[i] = startAgain(t, n, nodes[:2]...)
 		}
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := nodes[0].Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
@@ -282,7 +283,7 @@ func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
 		records.flip(t, survivor, 0)
 		records.flip(t, survivor, 1)
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -311,7 +312,7 @@ func TestForcedRemovalLeavesACLsDisabled(t *testing.T) {
 		neighbor.flip(t, nodes[0], 0)
 		survivor := startAgain(t, nodes[0])
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -341,7 +342,7 @@ func TestForcedRemovalKeepsCachedCopy(t *testing.T) {
 		require.NoError(t, err)
 		values.flip(t, survivor, 5)
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err = survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -363,7 +364,7 @@ func TestForcedRemovalRefusesUnknownDamage(t *testing.T) {
 		nodes[1] = startAgain(t, nodes[1], nodes...)
 		nodes[1].core.Store.Scrub()
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := nodes[0].Remove(within(t, testTimeout), req)
 		require.ErrorContains(t, err, "Nothing was changed")
 		require.ErrorContains(t, err, "cannot tell which keys")
@@ -379,7 +380,7 @@ func TestForcedRemovalFindsDamage(t *testing.T) {
 		require.NoError(t, nodes[2].Close())
 		values.flip(t, nodes[1], 5)
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
 		report, err := nodes[0].Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		require.Empty(t, report.Unreadable)

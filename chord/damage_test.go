@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
@@ -45,8 +46,8 @@ func openWithTablesAt(t *testing.T, members, level int) (nodes []*Node, values *
 	return nodes, values
 }
 
-func verifyDisks(t *testing.T, n *Node) []backend.DiskReport {
-	page, err := n.Verify(within(t, testTimeout), backend.VerifyQuery{})
+func verifyDisks(t *testing.T, n *Node) []ringadmin.DiskReport {
+	page, err := n.Verify(within(t, testTimeout), ringadmin.VerifyQuery{})
 	require.NoError(t, err)
 	require.Empty(t, page.Problems)
 	return page.Disks

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -249,9 +250,9 @@ func runHostAt(t *testing.T, n, other *Node) {
 	require.NoError(t, host.Delete(ctx, keys[0], backend.DeleteOptions{Fence: fence}))
 	require.NoError(t, held.Unlock(ctx))
 
-	require.NoError(t, n.ReadInstant(ctx, func(at backend.Instance) error {
+	require.NoError(t, n.ReadInstant(ctx, func(at ringadmin.Instance) error {
 		saved := 0
-		err := at.Each("app/", true, func(*backend.InstantEntry) error { saved++; return nil })
+		err := at.Each("app/", true, func(*ringadmin.InstantEntry) error { saved++; return nil })
 		require.Equal(t, len(keys)-1, saved)
 		return err
 	}))

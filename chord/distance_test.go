@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // TestDistantMembers checks that nodes measure their distance, and that a listing from a consistent cut
@@ -25,7 +26,7 @@ func testDistantMembers(t *testing.T) {
 	var names []string
 	var err error
 	for err = backend.ErrNotReady; backend.CodeOf(err) == backend.NotReady && ctx.Err() == nil; {
-		err = nodes[1].ListStream(ctx, "p/", false, func(walk backend.ListWalk) error {
+		err = nodes[1].ListStream(ctx, "p/", false, func(walk extension.ListWalk) error {
 			names = nil
 			_, err := walk(func(it *backend.ListItem) error {
 				names = append(names, it.Name)

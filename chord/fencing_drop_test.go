@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -184,7 +185,7 @@ func testStatusWarnsBeforeTheLimitOfFences(t *testing.T) {
 		others = append(others, register.FenceEntry{Key: fmt.Sprint("other/", i), Try: at, Sealed: at})
 	}
 	require.NoError(t, n.fencing.Learn(others))
-	warnings := func() string { return fmt.Sprint(problem.In(status(t, n), backend.SeverityWarning)) }
+	warnings := func() string { return fmt.Sprint(problem.In(status(t, n), ringadmin.SeverityWarning)) }
 	require.NotContains(t, warnings(), "fence")
 
 	_, err := raiseAndUnlock(t, n, "job")

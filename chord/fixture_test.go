@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -100,7 +101,7 @@ func waitReady(t testing.TB, n *Node) {
 }
 
 // status returns a node's status.
-func status(t testing.TB, n *Node) *backend.Status {
+func status(t testing.TB, n *Node) *ringadmin.Status {
 	t.Helper()
 	s, err := n.Status(context.Background())
 	require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
@@ -20,7 +21,7 @@ import (
 // conditions returns what a node reports about the members, by name.
 func conditions(n *Node) map[string]string {
 	all := map[string]string{}
-	for _, m := range *cmp.Or(n.Health().Unhealthy, new([]backend.MemberCondition)) {
+	for _, m := range *cmp.Or(n.Health().Unhealthy, new([]ringadmin.MemberCondition)) {
 		all[m.Name] = m.Condition
 	}
 	return all

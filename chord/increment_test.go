@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
@@ -31,8 +32,8 @@ func newReplayed(t *testing.T, n *Node) *replayed {
 	first, err := n.Changes(within(t, testTimeout), backend.ChangesQuery{})
 	require.NoError(t, err)
 	r := &replayed{keys: map[string]string{}, mark: increment.Mark{Cursor: first.Cursor}}
-	require.NoError(t, n.ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
-		return at.Each("", true, func(e *backend.InstantEntry) error {
+	require.NoError(t, n.ReadInstant(within(t, testTimeout), func(at ringadmin.Instance) error {
+		return at.Each("", true, func(e *ringadmin.InstantEntry) error {
 			if !e.Fleeting {
 				r.keys[e.Key] = string(e.Value)
 			}

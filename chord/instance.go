@@ -287,7 +287,7 @@ func (i *Instance) Close() error {
 	return err
 }
 
-// Leave implements backend.Admin. Afterwards the instance is done.
+// Leave implements ringadmin.Admin. Afterwards the instance is done.
 func (i *Instance) Leave(ctx context.Context) error {
 	node := i.Node()
 	if err := node.Leave(ctx); err != nil {

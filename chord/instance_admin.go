@@ -3,17 +3,17 @@ package chord
 import (
 	"context"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 )
 
-// Status implements backend.Admin.
-func (i *Instance) Status(ctx context.Context) (*backend.Status, error) {
+// Status implements ringadmin.Admin.
+func (i *Instance) Status(ctx context.Context) (*ringadmin.Status, error) {
 	return i.Node().Status(ctx)
 }
 
 // Health calls [Node.Health].
-func (i *Instance) Health() *backend.Status { return i.Node().Health() }
+func (i *Instance) Health() *ringadmin.Status { return i.Node().Health() }
 
 // HasQuorum calls [Node.HasQuorum].
 func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
@@ -22,38 +22,38 @@ func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
 func (i *Instance) Epoch() uint64 { return i.Node().Epoch() }
 
 // Statuses returns the status of each member that answers; see [Node.Statuses].
-func (i *Instance) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
-	return withNode(ctx, i, func(n *Node) (map[string]*backend.Status, error) { return n.Statuses(ctx) })
+func (i *Instance) Statuses(ctx context.Context) (map[string]*ringadmin.Status, error) {
+	return withNode(ctx, i, func(n *Node) (map[string]*ringadmin.Status, error) { return n.Statuses(ctx) })
 }
 
-// Members implements backend.Admin.
-func (i *Instance) Members(ctx context.Context) ([]backend.Member, error) {
+// Members implements ringadmin.Admin.
+func (i *Instance) Members(ctx context.Context) ([]ringadmin.Member, error) {
 	return i.Node().Members(ctx)
 }
 
-// Ring implements backend.Admin.
-func (i *Instance) Ring(ctx context.Context) (*backend.Ring, error) {
-	return withNode(ctx, i, func(n *Node) (*backend.Ring, error) { return n.Ring(ctx) })
+// Ring implements ringadmin.Admin.
+func (i *Instance) Ring(ctx context.Context) (*ringadmin.Ring, error) {
+	return withNode(ctx, i, func(n *Node) (*ringadmin.Ring, error) { return n.Ring(ctx) })
 }
 
-// Locate implements backend.Admin.
-func (i *Instance) Locate(ctx context.Context, key string) (*backend.Location, error) {
-	return withNode(ctx, i, func(n *Node) (*backend.Location, error) { return n.Locate(ctx, key) })
+// Locate implements ringadmin.Admin.
+func (i *Instance) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
+	return withNode(ctx, i, func(n *Node) (*ringadmin.Location, error) { return n.Locate(ctx, key) })
 }
 
-// Remove implements backend.Admin.
-func (i *Instance) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
-	return withNode(ctx, i, func(n *Node) (*backend.RemoveReport, error) { return n.Remove(ctx, req) })
+// Remove implements ringadmin.Admin.
+func (i *Instance) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
+	return withNode(ctx, i, func(n *Node) (*ringadmin.RemoveReport, error) { return n.Remove(ctx, req) })
 }
 
-// Verify implements backend.Admin.
-func (i *Instance) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
-	return withNode(ctx, i, func(n *Node) (*backend.VerifyPage, error) { return n.Verify(ctx, q) })
+// Verify implements ringadmin.Admin.
+func (i *Instance) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
+	return withNode(ctx, i, func(n *Node) (*ringadmin.VerifyPage, error) { return n.Verify(ctx, q) })
 }
 
-// Compact implements backend.Compactor.
-func (i *Instance) Compact(ctx context.Context) (*backend.CompactReport, error) {
-	return withNode(ctx, i, func(n *Node) (*backend.CompactReport, error) { return n.Compact(ctx) })
+// Compact implements ringadmin.Compactor.
+func (i *Instance) Compact(ctx context.Context) (*ringadmin.CompactReport, error) {
+	return withNode(ctx, i, func(n *Node) (*ringadmin.CompactReport, error) { return n.Compact(ctx) })
 }
 
 // SetRates calls [Node.SetRates]. The rates also apply to replacement nodes.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
@@ -41,8 +42,8 @@ var busyReaders = map[string]func(ctx context.Context, n *Node) (int, error){
 		return countListed(tx.List(ctx, backend.ListQuery{Prefix: "busy/"}))
 	},
 	"snapshot": func(ctx context.Context, n *Node) (keys int, err error) {
-		err = n.ReadInstant(ctx, func(at backend.Instance) error {
-			return at.Each("busy/", true, func(*backend.InstantEntry) error { keys++; return nil })
+		err = n.ReadInstant(ctx, func(at ringadmin.Instance) error {
+			return at.Each("busy/", true, func(*ringadmin.InstantEntry) error { keys++; return nil })
 		})
 		return keys, err
 	},

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -42,8 +43,8 @@ func TestJournalIsHidden(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, changes.Keys)
 	var saved []string
-	require.NoError(t, n.ReadInstant(ctx, func(at backend.Instance) error {
-		return at.Each("", true, func(e *backend.InstantEntry) error {
+	require.NoError(t, n.ReadInstant(ctx, func(at ringadmin.Instance) error {
+		return at.Each("", true, func(e *ringadmin.InstantEntry) error {
 			saved = append(saved, e.Key)
 			return nil
 		})

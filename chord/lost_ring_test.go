@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -135,7 +136,7 @@ func TestSurvivorOfARingInMemoryKeepsItsKeys(t *testing.T) {
 		c.kill(0, 1)
 		c.start(0, 1)
 		c.requireWaiting(0, 1, 2)
-		_, err := c.running[2].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0", "m1"}, Force: true, Confirm: true})
+		_, err := c.running[2].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m0", "m1"}, Force: true, Confirm: true})
 		require.NoError(t, err)
 		awaitMembers(t, nodesOf(c.running[0], c.running[1], c.running[2]), "m0", "m1", "m2")
 		require.Equal(t, "v", get(t, c.running[0].Node(), "k"))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
@@ -102,8 +103,8 @@ func TestRingServesWhileAMemberIsAway(t *testing.T) {
 	timed("takeover", func() { takeOverAt(nodes[1]) })
 	timed("snapshot", func() {
 		saved := 0
-		require.NoError(t, nodes[0].ReadInstant(ctx, func(at backend.Instance) error {
-			return at.Each("sys/", true, func(*backend.InstantEntry) error { saved++; return nil })
+		require.NoError(t, nodes[0].ReadInstant(ctx, func(at ringadmin.Instance) error {
+			return at.Each("sys/", true, func(*ringadmin.InstantEntry) error { saved++; return nil })
 		}))
 		require.Equal(t, 101, saved)
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -23,7 +24,7 @@ func TestFullMemberIsNoSpare(t *testing.T) {
 				require.True(t, s.Ready())
 				require.Equal(t, full, *s.MayFail == 0)
 				if full {
-					require.Equal(t, []backend.MemberCondition{{Name: "m0", Condition: "full"}}, *s.Unhealthy)
+					require.Equal(t, []ringadmin.MemberCondition{{Name: "m0", Condition: "full"}}, *s.Unhealthy)
 				}
 			}
 		}
@@ -70,7 +71,7 @@ func TestRemovalBesideAFullDiskIsRolledBack(t *testing.T) {
 		r.setFull(0, true)
 		put(t, r.nodes[1], "missed", "value")
 		closeAndAwaitDead(t, r.nodes[1], r.nodes[2])
-		_, err := r.nodes[1].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m2"}})
+		_, err := r.nodes[1].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m2"}})
 		require.NoError(t, err)
 
 		require.NoError(t, core.Sleep(t.Context(), reconfig.DefaultTimeouts.StallTimeout+4*time.Second))

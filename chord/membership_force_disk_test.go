@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
@@ -16,7 +17,7 @@ import (
 )
 
 // loseThreeOfFive returns the survivors. The second of them lacks the key "late".
-func loseThreeOfFive(t *testing.T) (survivors []*Node, disks []*quotafs.FS, removal backend.RemoveRequest) {
+func loseThreeOfFive(t *testing.T) (survivors []*Node, disks []*quotafs.FS, removal ringadmin.RemoveRequest) {
 	nodes, disks := openOnSmallDisks(t, 5)
 	leaveFree(nodes[1], disks[1], 3)
 	require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
@@ -27,8 +28,8 @@ func loseThreeOfFive(t *testing.T) (survivors []*Node, disks []*quotafs.FS, remo
 }
 
 // loseMembers stops members, and returns the request that removes them by force.
-func loseMembers(t *testing.T, lost []*Node) backend.RemoveRequest {
-	removal := backend.RemoveRequest{Force: true, Confirm: true}
+func loseMembers(t *testing.T, lost []*Node) ringadmin.RemoveRequest {
+	removal := ringadmin.RemoveRequest{Force: true, Confirm: true}
 	for _, n := range lost {
 		require.NoError(t, n.Close())
 		removal.Names = append(removal.Names, n.cfg.Name)
@@ -124,7 +125,7 @@ func TestForcedRemovalKeepsHiddenKeysOnAFullDisk(t *testing.T) {
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
 		require.True(t, survivor.core.DiskFull())
 
-		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		req := ringadmin.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
 		_, err := survivor.Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
 		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
@@ -148,7 +149,7 @@ func TestSecondForcedRemovalCountsTheLossesOfTheFirst(t *testing.T) {
 		require.NoError(t, survivors[0].Close())
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
 		leaveFree(survivors[1], disks[1], 3)
-		report, err := survivors[1].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0"}, Force: true})
+		report, err := survivors[1].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m0"}, Force: true})
 		require.NoError(t, err)
 		require.Equal(t, 1.0, report.AtRisk)
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -21,7 +22,7 @@ func openRingMidRemoval(t *testing.T) []*Node {
 	}
 	fill(t, nodes, numberedKeys("k/", 2000))
 	closeAndAwaitDead(t, nodes[0], nodes[2])
-	_, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m2"}})
+	_, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m2"}})
 	require.NoError(t, err)
 	require.True(t, nodes[0].core.State().Placement.Configuration().Joint())
 	return nodes
@@ -35,7 +36,7 @@ func testForceDuringRingChange(t *testing.T) {
 	for _, names := range [][]string{{"m1"}, {"m1", "m2"}} {
 		nodes := openRingMidRemoval(t)
 		closeAndAwaitDead(t, nodes[0], nodes[1])
-		report, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: names, Force: true, Confirm: true})
+		report, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: names, Force: true, Confirm: true})
 		require.NoError(t, err)
 		require.Equal(t, []string{"m0"}, report.Survivors)
 		awaitMembers(t, nodes[:1], "m0")
@@ -60,7 +61,7 @@ func testForceWhileWipedMemberRejoins(t *testing.T) {
 	eventually(t, func() bool { st := back.core.State(); return st != nil && st.Placement.Configuration().Joint() }, "the wiped member starts to join")
 	closeAndAwaitDead(t, nodes[0], nodes[1])
 	require.True(t, nodes[0].core.State().Placement.Configuration().Joint(), "the join finished before the forced removal")
-	report, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m1"}, Force: true, Confirm: true})
+	report, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m1"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	require.Equal(t, []string{"m0", "m2"}, report.Survivors)
 	awaitMembers(t, []*Node{nodes[0], back}, "m0", "m2")
@@ -106,7 +107,7 @@ func testForceDoesNotReviveFencedWrite(t *testing.T) {
 	back := startInstance(t, configs[0])
 	waitReady(t, back.Node())
 	eventually(t, func() bool { return nodes[1].Node().core.Peers.Alive(back.ID().Node()) }, "a is alive again")
-	_, err = nodes[1].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"c", "d", "e"}, Force: true, Confirm: true})
+	_, err = nodes[1].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"c", "d", "e"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	awaitMembers(t, nodesOf(nodes[1], back), "a", "b")
 	require.Equal(t, "right", get(t, nodes[1].Node(), "k"))
@@ -140,7 +141,7 @@ func testForceKeepsPreviousHoldersWrites(t *testing.T) {
 	for _, n := range []*Instance{a, b} {
 		closeAndAwaitDead(t, c.Node(), n.Node())
 	}
-	_, err := c.Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"a", "b"}, Force: true, Confirm: true})
+	_, err := c.Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"a", "b"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	awaitMembers(t, nodesOf(c), "c")
 	for _, key := range keys {
@@ -164,19 +165,19 @@ func testForcedRemoval(t *testing.T) {
 	for _, id := range gone {
 		eventually(t, func() bool { return isDead(nodes[0].Node(), id) }, "the closed member is detected as down")
 	}
-	_, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"c"}})
+	_, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"c"}})
 	require.Equal(t, backend.NoQuorum, backend.CodeOf(err), "%v", err)
-	report, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"c", "d"}, Force: true})
+	report, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"c", "d"}, Force: true})
 	require.NoError(t, err)
 	require.Equal(t, []string{"e"}, report.Missing)
-	_, err = nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"c", "d"}, Force: true, Confirm: true})
+	_, err = nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"c", "d"}, Force: true, Confirm: true})
 	require.Equal(t, backend.NotReady, backend.CodeOf(err), "%v", err)
 	names := []string{"c", "d", "e"}
-	report, err = nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: names, Force: true})
+	report, err = nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: names, Force: true})
 	require.NoError(t, err)
 	require.Equal(t, 1.0, report.AtRisk)
 	require.Zero(t, report.Epoch)
-	report, err = nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: names, Force: true, Confirm: true})
+	report, err = nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: names, Force: true, Confirm: true})
 	require.NoError(t, err)
 	require.NotZero(t, report.Epoch)
 	awaitMembers(t, nodesOf(nodes[:2]...), "a", "b")
@@ -204,7 +205,7 @@ func testForceRemovedMemberRejoinsAsNew(t *testing.T) {
 		require.NoError(t, n.Close())
 		eventually(t, func() bool { return isDead(nodes[0].Node(), gone) }, "the closed member is detected as down")
 	}
-	_, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"b", "c"}, Force: true, Confirm: true})
+	_, err := nodes[0].Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"b", "c"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	awaitMembers(t, nodesOf(nodes[0]), "a")
 	configs[2].Seeds = []string{nodes[0].GossipAddr()}

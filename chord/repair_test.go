@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -58,7 +59,7 @@ func testRestartedMemberCatchesUp(t *testing.T) {
 }
 
 // verify requests one page of Verify.
-func verify(t testing.TB, n *Node, q backend.VerifyQuery) *backend.VerifyPage {
+func verify(t testing.TB, n *Node, q ringadmin.VerifyQuery) *ringadmin.VerifyPage {
 	t.Helper()
 	page, err := n.Verify(within(t, testTimeout), q)
 	require.NoError(t, err)
@@ -76,25 +77,25 @@ func testVerifyFindsLostCopies(t *testing.T) {
 	fill(t, nodes, keys)
 	ringtest.AwaitInSync(t, cores(nodes), keys)
 	awaitRepairRound(t, nodes)
-	require.Equal(t, &backend.VerifyPage{Keys: 40}, verify(t, client, backend.VerifyQuery{}))
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 40}, verify(t, client, ringadmin.VerifyQuery{}))
 
 	for i, n := range []*Node{client, nodes[0], nodes[2]} {
 		lost := keys[10*i : 10*i+3]
 		eventually(t, func() bool { // retry if background anti-entropy repairs them first
 			ringtest.DropCells(t, nodes[1].core, lost)
-			page := verify(t, n, backend.VerifyQuery{})
+			page := verify(t, n, ringadmin.VerifyQuery{})
 			require.Equal(t, 40, page.Keys)
 			if len(page.Problems) < 3 {
 				return false
 			}
-			require.Equal(t, backend.KeyProblem{Key: lost[0], Missing: []string{"m1"}, Copies: 2, Owners: 3}, page.Problems[0])
-			page = verify(t, n, backend.VerifyQuery{Repair: true})
+			require.Equal(t, ringadmin.KeyProblem{Key: lost[0], Missing: []string{"m1"}, Copies: 2, Owners: 3}, page.Problems[0])
+			page = verify(t, n, ringadmin.VerifyQuery{Repair: true})
 			repaired := page.Repaired
 			page.Repaired = 0
-			require.Equal(t, &backend.VerifyPage{Keys: 40}, page)
+			require.Equal(t, &ringadmin.VerifyPage{Keys: 40}, page)
 			return repaired == 3
 		}, "Verify finds and repairs the lost copies")
-		require.Empty(t, verify(t, n, backend.VerifyQuery{}).Problems)
+		require.Empty(t, verify(t, n, ringadmin.VerifyQuery{}).Problems)
 		for _, key := range lost {
 			eventually(t, func() bool { return ringtest.Held(t, nodes[1].core, key).Live }, "the copy of %s is restored", key)
 		}
@@ -116,7 +117,7 @@ func testVerifyPagination(t *testing.T) {
 	ringtest.DropCells(t, nodes[0].core, []string{keys[150], keys[299]})
 	seen, pages := 0, 0
 	var found []string
-	for q := (backend.VerifyQuery{Limit: 120}); ; pages++ {
+	for q := (ringadmin.VerifyQuery{Limit: 120}); ; pages++ {
 		page := verify(t, nodes[1], q)
 		require.LessOrEqual(t, page.Keys, 120)
 		seen += page.Keys
@@ -130,7 +131,7 @@ func testVerifyPagination(t *testing.T) {
 	require.Equal(t, 301, seen)
 	require.Equal(t, 2, pages)
 	require.Equal(t, []string{keys[150], keys[299]}, found)
-	_, err := nodes[0].Verify(t.Context(), backend.VerifyQuery{Limit: -1})
+	_, err := nodes[0].Verify(t.Context(), ringadmin.VerifyQuery{Limit: -1})
 	require.Equal(t, backend.Invalid, backend.CodeOf(err))
 }
 
@@ -148,9 +149,9 @@ func testVerifyReportsUnreachableMemberOnce(t *testing.T) {
 	suspendRepair(t, nodes)
 	require.NoError(t, nodes[1].Close())
 	ringtest.DropCells(t, nodes[0].core, []string{"lost"})
-	problem := backend.KeyProblem{Key: "lost", Missing: []string{"m0"}, Copies: 1, Owners: 3}
-	require.Equal(t, &backend.VerifyPage{Keys: 2, Problems: []backend.KeyProblem{problem}, Silent: []string{"m1"}}, verify(t, nodes[2], backend.VerifyQuery{}))
-	require.Equal(t, &backend.VerifyPage{Keys: 2, Repaired: 1, Silent: []string{"m1"}}, verify(t, nodes[2], backend.VerifyQuery{Repair: true}))
+	problem := ringadmin.KeyProblem{Key: "lost", Missing: []string{"m0"}, Copies: 1, Owners: 3}
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 2, Problems: []ringadmin.KeyProblem{problem}, Silent: []string{"m1"}}, verify(t, nodes[2], ringadmin.VerifyQuery{}))
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 2, Repaired: 1, Silent: []string{"m1"}}, verify(t, nodes[2], ringadmin.VerifyQuery{Repair: true}))
 }
 
 // TestVerifyUnderWrites checks that Verify does not report constantly changing keys as problems.
@@ -181,7 +182,7 @@ func testVerifyUnderWrites(t *testing.T) {
 		}
 	}()
 	for range 3 {
-		require.Empty(t, verify(t, nodes[0], backend.VerifyQuery{}).Problems)
+		require.Empty(t, verify(t, nodes[0], ringadmin.VerifyQuery{}).Problems)
 	}
 	close(stop)
 	require.NoError(t, <-stopped)
@@ -201,10 +202,10 @@ func testVerifyDeletedKeys(t *testing.T) {
 	require.NoError(t, nodes[0].Delete(within(t, testTimeout), "k", backend.DeleteOptions{}))
 	ringtest.AwaitInSync(t, cores(nodes), []string{"k"})
 	ringtest.DropCells(t, nodes[1].core, []string{"k"})
-	require.Equal(t, &backend.VerifyPage{Keys: 1}, verify(t, nodes[0], backend.VerifyQuery{}))
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 1}, verify(t, nodes[0], ringadmin.VerifyQuery{}))
 	ringtest.WriteCells(t, nodes[1].core, []register.Write{{Seq: 1, Key: "k", Cell: old}})
-	problem := backend.KeyProblem{Key: "k", Behind: []string{"m1"}, Copies: 2, Owners: 3}
-	require.Equal(t, &backend.VerifyPage{Keys: 1, Problems: []backend.KeyProblem{problem}}, verify(t, nodes[0], backend.VerifyQuery{}))
-	require.Equal(t, &backend.VerifyPage{Keys: 1, Repaired: 1}, verify(t, nodes[0], backend.VerifyQuery{Repair: true}))
+	problem := ringadmin.KeyProblem{Key: "k", Behind: []string{"m1"}, Copies: 2, Owners: 3}
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 1, Problems: []ringadmin.KeyProblem{problem}}, verify(t, nodes[0], ringadmin.VerifyQuery{}))
+	require.Equal(t, &ringadmin.VerifyPage{Keys: 1, Repaired: 1}, verify(t, nodes[0], ringadmin.VerifyQuery{Repair: true}))
 	eventually(t, func() bool { return !ringtest.Held(t, nodes[1].core, "k").Live }, "the owner receives the delete")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
@@ -21,7 +22,7 @@ func restoreBulk(t *testing.T, n *Node, size int) error {
 
 // restoreEstimated is restoreBulk with an estimate of the size that may be wrong.
 func restoreEstimated(t *testing.T, n *Node, size int, estimate int64) error {
-	opts := backend.RestoreOptions{Replace: true, Keys: size / bulkValueBytes, Bytes: estimate}
+	opts := ringadmin.RestoreOptions{Replace: true, Keys: size / bulkValueBytes, Bytes: estimate}
 	_, err := n.Restore(t.Context(), opts, func(take func(*backend.Entry) error) error {
 		random := rand.NewChaCha8([32]byte{})
 		for i := range opts.Keys {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restore"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -41,12 +42,12 @@ func testRestore(t *testing.T) {
 		}
 	}
 	none := func() error { return nil }
-	_, err = nodes[0].Restore(ctx, backend.RestoreOptions{}, entries(1, none))
+	_, err = nodes[0].Restore(ctx, ringadmin.RestoreOptions{}, entries(1, none))
 	require.ErrorContains(t, err, "the ring holds keys; nothing was changed")
 	require.Empty(t, nodes[0].core.State().Placement.Configuration().Restoring)
 
 	cut := errors.New("cut off")
-	_, err = nodes[0].Restore(ctx, backend.RestoreOptions{Replace: true}, entries(100, func() error {
+	_, err = nodes[0].Restore(ctx, ringadmin.RestoreOptions{Replace: true}, entries(100, func() error {
 		eventually(t, func() bool { return nodes[1].core.State().Placement.Configuration().Restoring != "" }, "the other member learns of the new state")
 		_, err := there.Get(ctx, "k/0000", backend.GetOptions{})
 		require.ErrorIs(t, err, backend.ErrNotReady)
@@ -59,7 +60,7 @@ func testRestore(t *testing.T) {
 	require.True(t, status(t, nodes[2]).Halted)
 	during := nodes[2].core.State()
 
-	n, err := nodes[2].Restore(ctx, backend.RestoreOptions{}, entries(500, none))
+	n, err := nodes[2].Restore(ctx, ringadmin.RestoreOptions{}, entries(500, none))
 	require.NoError(t, err)
 	require.Equal(t, 500, n)
 	require.False(t, status(t, nodes[2]).Halted)
@@ -74,10 +75,10 @@ func testRestore(t *testing.T) {
 	require.Empty(t, all)
 
 	// A failed restore into an empty ring leaves the ring empty.
-	n, err = nodes[0].Restore(ctx, backend.RestoreOptions{Replace: true}, entries(0, none))
+	n, err = nodes[0].Restore(ctx, ringadmin.RestoreOptions{Replace: true}, entries(0, none))
 	require.NoError(t, err)
 	require.Zero(t, n)
-	_, err = nodes[0].Restore(ctx, backend.RestoreOptions{}, entries(50, func() error { return cut }))
+	_, err = nodes[0].Restore(ctx, ringadmin.RestoreOptions{}, entries(50, func() error { return cut }))
 	require.ErrorIs(t, err, cut)
 	page, err = there.List(ctx, backend.ListQuery{})
 	require.NoError(t, err)
@@ -188,7 +189,7 @@ func countByValue(t *testing.T, host *Instance) map[string]int {
 
 // startStalledRestore starts a restore that blocks midway. Calling resume lets the restore continue, or
 // makes it fail with the given error, and returns the restore's result.
-func startStalledRestore(t *testing.T, n *Node, opts backend.RestoreOptions) (resume func(error) error) {
+func startStalledRestore(t *testing.T, n *Node, opts ringadmin.RestoreOptions) (resume func(error) error) {
 	ctx := within(t, 3*testTimeout)
 	stalled, resumed, ended := make(chan struct{}), make(chan error, 1), make(chan error, 1)
 	go func() {
@@ -235,11 +236,11 @@ func testOvertakenRestoreChangesNothing(t *testing.T) {
 		"resumes during the second at the same node": {second: nodes[0], midway: true},
 	} {
 		ctx := within(t, 3*testTimeout)
-		_, err := nodes[0].Restore(ctx, backend.RestoreOptions{Replace: true}, func(func(*backend.Entry) error) error { return nil })
+		_, err := nodes[0].Restore(ctx, ringadmin.RestoreOptions{Replace: true}, func(func(*backend.Entry) error) error { return nil })
 		require.NoError(t, err, name)
 
-		resume := startStalledRestore(t, nodes[0], backend.RestoreOptions{})
-		keys, err := c.second.Restore(ctx, backend.RestoreOptions{}, backup("second", func() error {
+		resume := startStalledRestore(t, nodes[0], ringadmin.RestoreOptions{})
+		keys, err := c.second.Restore(ctx, ringadmin.RestoreOptions{}, backup("second", func() error {
 			if c.midway {
 				require.Error(t, resume(c.first), name)
 			}
@@ -256,7 +257,7 @@ func testOvertakenRestoreChangesNothing(t *testing.T) {
 	}
 }
 
-var replaceAll = backend.RestoreOptions{Replace: true}
+var replaceAll = ringadmin.RestoreOptions{Replace: true}
 
 // TestTransactionEndsWithRestore checks that a transaction that was open when a restore began can neither
 // read nor commit, during or after the restore.
@@ -417,7 +418,7 @@ func testRestoreRechecksAfterInterruptedCheck(t *testing.T) {
 	put(t, n, "mine", "acknowledged")
 	require.NoError(t, n.membership.ProposeRestore(n.core.State().Placement.Configuration(), "dead, checking"))
 	eventually(t, func() bool { return status(t, n).Halted }, "the ring is halted")
-	_, err := n.Restore(ctx, backend.RestoreOptions{}, backup("saved", nil))
+	_, err := n.Restore(ctx, ringadmin.RestoreOptions{}, backup("saved", nil))
 	require.ErrorContains(t, err, "the ring holds keys; nothing was changed")
 	require.Equal(t, map[string]int{"acknowledged": 1}, countByValue(t, hostAt(t, n)))
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // startSnapshotWorkload transfers amounts between accounts and increments pairs of counters in order. The
@@ -84,11 +86,11 @@ func TestReadInstant(t *testing.T) {
 	checkSnapshot := func(from *Node) {
 		t.Helper()
 		began := time.Now()
-		require.NoError(t, from.ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
+		require.NoError(t, from.ReadInstant(within(t, testTimeout), func(at ringadmin.Instance) error {
 			require.WithinRange(t, at.At(), began, time.Now())
 			for range 2 { // a second pass must be consistent too
 				sum, found, pairs := int64(0), 0, map[string]int64{}
-				err := at.Each("", true, func(e *backend.InstantEntry) error {
+				err := at.Each("", true, func(e *ringadmin.InstantEntry) error {
 					require.Len(t, e.Value, e.Size)
 					if len(e.Key) > 8 && e.Key[:8] == "account/" {
 						sum, found = sum+decodeInt(&e.Entry), found+1
@@ -140,9 +142,9 @@ func testSnapshotShowsLockHolders(t *testing.T) {
 	}
 	put(t, nodes[0], "deleted", "v")
 	require.NoError(t, nodes[0].Delete(ctx, "deleted", backend.DeleteOptions{}))
-	require.NoError(t, nodes[1].ReadInstant(ctx, func(at backend.Instance) error {
+	require.NoError(t, nodes[1].ReadInstant(ctx, func(at ringadmin.Instance) error {
 		keys := map[string]bool{}
-		err := at.Each("", false, func(e *backend.InstantEntry) error {
+		err := at.Each("", false, func(e *ringadmin.InstantEntry) error {
 			require.Nil(t, e.Value)
 			require.Equal(t, 1, e.Size)
 			require.Equal(t, held[e.Key], e.Session)
@@ -178,7 +180,7 @@ func testListStream(t *testing.T) {
 		require.Len(t, want.Items, 39)
 		got := &backend.ListResult{}
 		for err = backend.ErrNotReady; backend.CodeOf(err) == backend.NotReady && ctx.Err() == nil; {
-			err = nodes[1].ListStream(ctx, "p/", values, func(walk backend.ListWalk) error {
+			err = nodes[1].ListStream(ctx, "p/", values, func(walk extension.ListWalk) error {
 				got.Items = nil
 				met, err := walk(func(it *backend.ListItem) error {
 					got.Items = append(got.Items, *it)
@@ -230,11 +232,11 @@ func TestSnapshotOfHotKeys(t *testing.T) {
 	awaitWrites(1)
 	for range 8 {
 		lower := counts(&acknowledged)
-		require.NoError(t, nodes[0].ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
+		require.NoError(t, nodes[0].ReadInstant(within(t, testTimeout), func(at ringadmin.Instance) error {
 			upper := counts(&started)
 			awaitWrites(20) // more than a lineage holds
 			k := 0
-			err := at.Each("hot/", true, func(e *backend.InstantEntry) error {
+			err := at.Each("hot/", true, func(e *ringadmin.InstantEntry) error {
 				require.GreaterOrEqual(t, decodeInt(&e.Entry), lower[k], e.Key)
 				require.LessOrEqual(t, decodeInt(&e.Entry), upper[k], e.Key)
 				k++
@@ -253,17 +255,17 @@ func TestNoSnapshotDuringRestore(t *testing.T) { ringtest.Virtual(t, testNoSnaps
 
 func testNoSnapshotDuringRestore(t *testing.T) {
 	n, ctx := openRing(t, 1)[0], within(t, testTimeout)
-	_, err := n.Restore(ctx, backend.RestoreOptions{}, func(take func(*backend.Entry) error) error {
+	_, err := n.Restore(ctx, ringadmin.RestoreOptions{}, func(take func(*backend.Entry) error) error {
 		if err := take(&backend.Entry{Key: "first", Value: []byte("v")}); err != nil {
 			return err
 		}
 		// An Instance checks for a restore once and then calls these Node methods on each attempt.
-		require.ErrorIs(t, n.ReadInstant(ctx, func(backend.Instance) error { return nil }), backend.ErrNotReady)
-		require.ErrorIs(t, n.ListStream(ctx, "", false, func(backend.ListWalk) error { return nil }), backend.ErrNotReady)
+		require.ErrorIs(t, n.ReadInstant(ctx, func(ringadmin.Instance) error { return nil }), backend.ErrNotReady)
+		require.ErrorIs(t, n.ListStream(ctx, "", false, func(extension.ListWalk) error { return nil }), backend.ErrNotReady)
 		return take(&backend.Entry{Key: "second", Value: []byte("v")})
 	})
 	require.NoError(t, err)
-	require.NoError(t, n.ReadInstant(ctx, func(backend.Instance) error { return nil }))
+	require.NoError(t, n.ReadInstant(ctx, func(ringadmin.Instance) error { return nil }))
 }
 
 // TestSnapshotIncludesRecordsAtCut checks that a snapshot's records come from the same consistent cut as
@@ -278,7 +280,7 @@ func testSnapshotIncludesRecordsAtCut(t *testing.T) {
 		require.NoError(t, n.ChangeRecords(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "a", Value: []byte(value)}, {Verb: backend.VerbSet, Key: "b", Value: []byte(value)}}))
 	}
 	set("before")
-	require.NoError(t, n.ReadInstant(ctx, func(at backend.Instance) error {
+	require.NoError(t, n.ReadInstant(ctx, func(at ringadmin.Instance) error {
 		set("after")
 		page, err := at.(interface {
 			Records() (*backend.ListResult, error)

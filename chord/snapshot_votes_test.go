@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -28,7 +29,7 @@ func TestSnapshotOfALargeRingDuringVotes(t *testing.T) {
 			<-time.After(15 * time.Millisecond)
 		}
 		for range 3 {
-			require.NoError(t, nodes[1].ReadInstant(within(t, testTimeout), func(backend.Instance) error { return nil }))
+			require.NoError(t, nodes[1].ReadInstant(within(t, testTimeout), func(ringadmin.Instance) error { return nil }))
 			<-time.After(130 * time.Millisecond)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
@@ -23,9 +24,9 @@ func keysAtPoint(point string) map[string]string {
 
 // moveStandby restores a point, as changes unless from is empty. It opens the ring unless hold is set.
 func moveStandby(t *testing.T, n *Node, from, to string, hold bool) error {
-	opts := backend.RestoreOptions{From: from}
+	opts := ringadmin.RestoreOptions{From: from}
 	if hold {
-		opts.Hold = standby.Name(backend.StandbyStatus{Of: "primary", Point: to, Time: time.Now()})
+		opts.Hold = standby.Name(ringadmin.StandbyStatus{Of: "primary", Point: to, Time: time.Now()})
 	}
 	_, err := n.Restore(within(t, time.Minute), opts, func(take func(*backend.Entry) error) error {
 		for key, value := range keysAtPoint(to) {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
@@ -79,9 +80,9 @@ func requireCommitted(t *testing.T, n *Node) {
 
 // snapshotValues returns the values under x/ in a snapshot.
 func snapshotValues(ctx context.Context, n *Node) (values []string, err error) {
-	err = n.ReadInstant(ctx, func(at backend.Instance) error {
+	err = n.ReadInstant(ctx, func(at ringadmin.Instance) error {
 		values = nil
-		return at.Each("x/", true, func(e *backend.InstantEntry) error {
+		return at.Each("x/", true, func(e *ringadmin.InstantEntry) error {
 			values = append(values, string(e.Value))
 			return nil
 		})
@@ -234,7 +235,7 @@ func testForcedRemovalCommitsOpenVote(t *testing.T) {
 	closeAndAwaitDead(t, survivor, r.nodes[0])
 	closeAndAwaitDead(t, survivor, r.nodes[2])
 	require.True(t, hasOpenVote(t, survivor))
-	_, err := survivor.Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0", "m2"}, Force: true, Confirm: true})
+	_, err := survivor.Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m0", "m2"}, Force: true, Confirm: true})
 	require.NoError(t, err)
 	awaitMembers(t, []*Node{survivor}, "m1")
 	requireCommitted(t, survivor)

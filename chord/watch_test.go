@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -113,7 +114,7 @@ func testWatchDuringRingChanges(t *testing.T) {
 	check("one member down", nodes[1], nodes[:2]...)
 	check("watch on another member", nodes[1], nodes[0])
 	require.NoError(t, func() error {
-		_, err := nodes[0].Remove(ctx, backend.RemoveRequest{Names: []string{"m2"}})
+		_, err := nodes[0].Remove(ctx, ringadmin.RemoveRequest{Names: []string{"m2"}})
 		return err
 	}())
 	awaitMembers(t, nodes[:2], "m0", "m1")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
@@ -97,16 +97,16 @@ func pinProgress() goldenCall {
 // pinStatus pins the status with and without the fields for zones. Without them, it must encode as it does
 // on members that predate zones.
 func pinStatus() goldenCall {
-	call := pinCall[health.StatusRequest, backend.Status](core.CallStatus, "status")
+	call := pinCall[health.StatusRequest, ringadmin.Status](core.CallStatus, "status")
 	call.check = func(f *wiretest.File) {
 		request := wiretest.Reflective[health.StatusRequest](mesh.Marshal, mesh.Unmarshal)
 		plain := request
 		plain.Adjust = func(r *health.StatusRequest) { r.Disk = false }
 		plain.Struct(f, "request")
 		request.Value(f, "request for the disk", health.StatusRequest{Disk: true})
-		reply := wiretest.Reflective[backend.Status](mesh.Marshal, mesh.Unmarshal)
+		reply := wiretest.Reflective[ringadmin.Status](mesh.Marshal, mesh.Unmarshal)
 		zoneless := reply
-		zoneless.Adjust = func(s *backend.Status) {
+		zoneless.Adjust = func(s *ringadmin.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
@@ -115,7 +115,7 @@ func pinStatus() goldenCall {
 			s.Increments, s.Standby = nil, nil
 		}
 		zoneless.Struct(f, "reply")
-		status := wiretest.Fill[backend.Status]()
+		status := wiretest.Fill[ringadmin.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		// The agent adds these, so they never cross the mesh.
 		status.Snapshots, status.Increments, status.Host, status.HostClusters = nil, nil, nil, nil
@@ -330,7 +330,7 @@ func TestWirePayloads(t *testing.T) {
 		zoned.Level, zoned.ACLs = 5, true
 		configuration.Value(f, "configuration with ACLs", zoned)
 
-		wiretest.Reflective[backend.ZoneChange](json.Marshal, json.Unmarshal).Filled(f, "unconfirmed change")
+		wiretest.Reflective[ringadmin.ZoneChange](json.Marshal, json.Unmarshal).Filled(f, "unconfirmed change")
 
 		wiretest.Codec[[]antientropy.Note]{
 			Encode: func(notes *[]antientropy.Note) (b []byte, _ error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -39,7 +40,7 @@ func awaitLayout(t *testing.T, nodes []*Node, want string) {
 }
 
 // awaitZoneReport waits until a node's zone report contains a text, and returns that report.
-func awaitZoneReport(t *testing.T, n *Node, text string) (report *backend.ZoneReport) {
+func awaitZoneReport(t *testing.T, n *Node, text string) (report *ringadmin.ZoneReport) {
 	t.Helper()
 	var all string
 	eventually(t, func() bool {

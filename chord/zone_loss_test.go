@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/zonetest"
 )
@@ -97,8 +98,8 @@ func (z *zoneLoss) lists(t *testing.T) {
 
 // savedValues returns the values under a prefix in a snapshot.
 func savedValues(ctx context.Context, n *Node, prefix string) (values []string, err error) {
-	err = n.ReadInstant(ctx, func(at backend.Instance) error {
-		return at.Each(prefix, true, func(e *backend.InstantEntry) error {
+	err = n.ReadInstant(ctx, func(at ringadmin.Instance) error {
+		return at.Each(prefix, true, func(e *ringadmin.InstantEntry) error {
 			values = append(values, string(e.Value))
 			return nil
 		})
@@ -233,13 +234,13 @@ func testRemoveRefusalsWithZoneDown(t *testing.T) {
 	}
 	awaitZoneDead(t, []*Node{n}, "a")
 	awaitDown("m0", "m1")
-	_, err := n.Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0"}})
+	_, err := n.Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m0"}})
 	require.ErrorIs(t, err, backend.ErrInvalid)
 	require.ErrorContains(t, err, "chord-plugin remove m0 m1")
 
 	closeAndAwaitDead(t, n, survivors[2])
 	awaitDown("m0", "m1", "m4")
-	_, err = n.Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0", "m1"}})
+	_, err = n.Remove(within(t, testTimeout), ringadmin.RemoveRequest{Names: []string{"m0", "m1"}})
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
 	require.ErrorContains(t, err, "3 of 5 members are down, and the ring tolerates 2, or any one zone")
 	require.Equal(t, conf.Epoch, n.core.State().Placement.Configuration().Epoch)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -17,7 +17,7 @@ func TestStatusWithAZoneDown(t *testing.T) { ringtest.Virtual(t, testStatusWithA
 func testStatusWithAZoneDown(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 1, 1)
 	n := nodes[4]
-	var s *backend.Status
+	var s *ringadmin.Status
 	eventually(t, func() bool { s = status(t, n); return *s.MayFail == 1 }, "all members are working")
 	require.Equal(t, []any{"c", 3, true}, []any{s.Zone, s.Copies, *s.ZoneMayFail})
 	require.Len(t, *s.Warnings, 1)
@@ -30,7 +30,7 @@ func testStatusWithAZoneDown(t *testing.T) {
 		return s.Alive == 2 && s.Quorum && (*s.Zones)[0].Alive == 0
 	}, "the ring has a quorum without zone a")
 	require.Equal(t, []any{"serving", 0, false}, []any{s.State, *s.MayFail, *s.ZoneMayFail})
-	require.Equal(t, []backend.ZoneStatus{{Name: "a", Members: 3, MayFail: true}, {Name: "b", Alive: 1, Members: 1}, {Name: "c", Alive: 1, Members: 1}}, *s.Zones)
+	require.Equal(t, []ringadmin.ZoneStatus{{Name: "a", Members: 3, MayFail: true}, {Name: "b", Alive: 1, Members: 1}, {Name: "c", Alive: 1, Members: 1}}, *s.Zones)
 	eventually(t, func() bool {
 		texts := problems(t, n)
 		return strings.Contains(texts, "zone a is down") && !strings.Contains(texts, "quorum lost")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
@@ -58,7 +59,7 @@ type ClientConfig struct {
 	StartWait time.Duration
 }
 
-// Client implements backend.Backend, backend.Admin and the optional backend interfaces over an agent's HTTP
+// Client implements backend.Backend, ringadmin.Admin and the optional backend interfaces over an agent's HTTP
 // API. It is meant for the CLI and for programs that do not load the plugin.
 //
 // Locks are implemented in the client, on top of the agent's sessions, transactions and watches. The
@@ -92,8 +93,8 @@ type Client struct {
 }
 
 var (
-	_ backend.Store = (*Client)(nil)
-	_ backend.Admin = (*Client)(nil)
+	_ backend.Store   = (*Client)(nil)
+	_ ringadmin.Admin = (*Client)(nil)
 )
 
 // NewClient returns a client. It does not connect until the first call. A malformed address is an Invalid

@@ -7,11 +7,12 @@ import (
 	"net/url"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
 // Status describes the agent, from /v1/agent/self.
-func (c *Client) Status(ctx context.Context) (*backend.Status, error) {
+func (c *Client) Status(ctx context.Context) (*ringadmin.Status, error) {
 	var self wire.AgentSelf
 	if err := c.fetchJSON(ctx, call{method: http.MethodGet, path: "/v1/agent/self"}, &self); err != nil {
 		return nil, err
@@ -23,12 +24,12 @@ func (c *Client) Status(ctx context.Context) (*backend.Status, error) {
 }
 
 // Members lists the nodes that the agent knows, from /v1/agent/members.
-func (c *Client) Members(ctx context.Context) ([]backend.Member, error) {
+func (c *Client) Members(ctx context.Context) ([]ringadmin.Member, error) {
 	var members []wire.AgentMember
 	if err := c.fetchJSON(ctx, call{method: http.MethodGet, path: "/v1/agent/members"}, &members); err != nil {
 		return nil, err
 	}
-	out := make([]backend.Member, len(members))
+	out := make([]ringadmin.Member, len(members))
 	for i, m := range members {
 		out[i] = m.ToBackend()
 	}
@@ -36,8 +37,8 @@ func (c *Client) Members(ctx context.Context) ([]backend.Member, error) {
 }
 
 // Ring describes the ring as the agent knows it, from /v1/ring.
-func (c *Client) Ring(ctx context.Context) (*backend.Ring, error) {
-	var ring backend.Ring
+func (c *Client) Ring(ctx context.Context) (*ringadmin.Ring, error) {
+	var ring ringadmin.Ring
 	if err := c.fetchJSON(ctx, call{method: http.MethodGet, path: "/v1/ring"}, &ring); err != nil {
 		return nil, err
 	}
@@ -45,8 +46,8 @@ func (c *Client) Ring(ctx context.Context) (*backend.Ring, error) {
 }
 
 // Locate returns the owners of a key, from /v1/ring/locate/KEY.
-func (c *Client) Locate(ctx context.Context, key string) (*backend.Location, error) {
-	var location backend.Location
+func (c *Client) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
+	var location ringadmin.Location
 	if err := c.fetchJSON(ctx, keyCall(http.MethodGet, "/v1/ring/locate/", key), &location); err != nil {
 		return nil, err
 	}
@@ -61,8 +62,8 @@ func (c *Client) Leave(ctx context.Context) error {
 }
 
 // Remove removes members from the ring with POST /v1/ring/remove.
-func (c *Client) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
-	var report backend.RemoveReport
+func (c *Client) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
+	var report ringadmin.RemoveReport
 	if err := c.exchangeJSON(ctx, call{method: http.MethodPost, path: "/v1/ring/remove", advice: adviceRing}, req, &report); err != nil {
 		return nil, err
 	}
@@ -71,8 +72,8 @@ func (c *Client) Remove(ctx context.Context, req backend.RemoveRequest) (*backen
 
 // Verify compares the copies of a page of keys with POST /v1/ring/verify. Without Repair it counts as a
 // read.
-func (c *Client) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
-	var page backend.VerifyPage
+func (c *Client) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
+	var page ringadmin.VerifyPage
 	spec := call{method: http.MethodPost, path: "/v1/ring/verify", readOnly: !q.Repair, advice: "verify again to see what was repaired"}
 	if err := c.exchangeJSON(ctx, spec, q, &page); err != nil {
 		return nil, err
@@ -130,17 +131,17 @@ func (c *Client) Recent(ctx context.Context) (*Recent, error) {
 }
 
 // Statuses returns the status that each member of the ring reports, from /v1/ring/status.
-func (c *Client) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
-	var all map[string]*backend.Status
+func (c *Client) Statuses(ctx context.Context) (map[string]*ringadmin.Status, error) {
+	var all map[string]*ringadmin.Status
 	err := c.fetchJSON(ctx, call{method: http.MethodGet, path: "/v1/ring/status"}, &all)
 	return all, err
 }
 
 // Compact makes the agent reclaim the disk space of deleted and overwritten values, with POST
-// /v1/agent/compact; see backend.Compactor. It waits as long as ctx allows. If the agent's own maximum
+// /v1/agent/compact; see ringadmin.Compactor. It waits as long as ctx allows. If the agent's own maximum
 // timeout ends the request, Compact repeats it and the compaction continues.
-func (c *Client) Compact(ctx context.Context) (*backend.CompactReport, error) {
-	var report backend.CompactReport
+func (c *Client) Compact(ctx context.Context) (*ringadmin.CompactReport, error) {
+	var report ringadmin.CompactReport
 	spec := call{method: http.MethodPost, path: "/v1/agent/compact", idempotent: true, advice: "compact again to finish"}
 	if err := c.fetchJSON(ctx, spec, &report); err != nil {
 		return nil, err

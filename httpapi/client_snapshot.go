@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -59,7 +60,7 @@ type RestoreRequest struct {
 }
 
 // Restore replaces the contents of the ring with a snapshot, using PUT /v1/snapshot. The ring serves no
-// keys until the restore is complete; see backend.Restorer.
+// keys until the restore is complete; see ringadmin.Restorer.
 func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, error) {
 	spec := call{method: http.MethodPut, path: "/v1/snapshot", query: url.Values{}, longRunning: true, advice: "see chord-plugin status, and restore again", stream: req.Snapshot}
 	flags := map[string]bool{
@@ -93,7 +94,7 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 
 // ReportSnapshotSchedule tells the ring that the caller saves snapshots periodically, and with what result. The
 // ring reports a problem if they become overdue. It sets Command, Since and Overdue itself.
-func (c *Client) ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSchedule) error {
+func (c *Client) ReportSnapshotSchedule(ctx context.Context, s ringadmin.SnapshotSchedule) error {
 	_, err := c.sendJSON(ctx, &call{method: http.MethodPut, path: "/v1/snapshot/schedule", advice: "see chord-plugin status"}, s)
 	return err
 }

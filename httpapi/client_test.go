@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
@@ -39,7 +40,7 @@ func reads(ctx context.Context, c *Client) map[string]error {
 	_, out["Pop"] = c.Pop(ctx, "k") // A pop reads first, and changes nothing if that fails.
 	_, out["PopItem"] = c.PopItem(ctx)
 	_, out["Status"] = c.Status(ctx)
-	_, out["Verify"] = c.Verify(ctx, backend.VerifyQuery{})
+	_, out["Verify"] = c.Verify(ctx, ringadmin.VerifyQuery{})
 	return out
 }
 
@@ -47,8 +48,8 @@ func changes(ctx context.Context, c *Client) map[string]error {
 	out := map[string]error{}
 	_, out["Put"] = c.Put(ctx, "k", []byte("v"), backend.PutOptions{})
 	out["Delete"] = c.Delete(ctx, "k", backend.DeleteOptions{})
-	_, out["Remove"] = c.Remove(ctx, backend.RemoveRequest{Names: []string{"b"}})
-	_, out["Verify with repair"] = c.Verify(ctx, backend.VerifyQuery{Repair: true})
+	_, out["Remove"] = c.Remove(ctx, ringadmin.RemoveRequest{Names: []string{"b"}})
+	_, out["Verify with repair"] = c.Verify(ctx, ringadmin.VerifyQuery{Repair: true})
 	return out
 }
 

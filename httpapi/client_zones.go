@@ -4,15 +4,15 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-var _ backend.ZoneAdmin = (*Client)(nil)
+var _ ringadmin.ZoneAdmin = (*Client)(nil)
 
 // Zones describes the ring's zones and the pending changes to them, from /v1/ring/zones.
-func (c *Client) Zones(ctx context.Context) (*backend.ZoneReport, error) {
-	var report backend.ZoneReport
+func (c *Client) Zones(ctx context.Context) (*ringadmin.ZoneReport, error) {
+	var report ringadmin.ZoneReport
 	if err := c.fetchJSON(ctx, call{method: http.MethodGet, path: "/v1/ring/zones"}, &report); err != nil {
 		return nil, err
 	}
@@ -20,7 +20,7 @@ func (c *Client) Zones(ctx context.Context) (*backend.ZoneReport, error) {
 }
 
 // ConfirmZones lets a change proceed although it lowers the number of copies, with POST
-// /v1/ring/zones/confirm; see backend.ZoneAdmin.
+// /v1/ring/zones/confirm; see ringadmin.ZoneAdmin.
 func (c *Client) ConfirmZones(ctx context.Context, id string) (epoch uint64, err error) {
 	var got wire.ZoneConfirmed
 	err = c.exchangeJSON(ctx, call{method: http.MethodPost, path: "/v1/ring/zones/confirm", advice: adviceRing}, wire.ZoneConfirmation{ID: id}, &got)

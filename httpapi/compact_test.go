@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // slowCompactor succeeds on the third request. The first two time out.
@@ -18,12 +19,12 @@ type slowCompactor struct {
 	calls atomic.Int32
 }
 
-func (s *slowCompactor) Compact(ctx context.Context) (*backend.CompactReport, error) {
+func (s *slowCompactor) Compact(ctx context.Context) (*ringadmin.CompactReport, error) {
 	if s.calls.Add(1) < 3 {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return &backend.CompactReport{Name: "a", BytesBefore: 9, BytesAfter: 2}, nil
+	return &ringadmin.CompactReport{Name: "a", BytesBefore: 9, BytesAfter: 2}, nil
 }
 
 func TestCompactOutlastsTheAgentsTimeout(t *testing.T) {
@@ -32,7 +33,7 @@ func TestCompactOutlastsTheAgentsTimeout(t *testing.T) {
 	})
 	report, err := n.client().Compact(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, &backend.CompactReport{Name: "a", BytesBefore: 9, BytesAfter: 2}, report)
+	require.Equal(t, &ringadmin.CompactReport{Name: "a", BytesBefore: 9, BytesAfter: 2}, report)
 }
 
 func TestCompactNeedsACompactor(t *testing.T) {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
 // noAdmin stands in for the operator's interface, which the key/value routes do not use. An agent
 // passes its chord.Node as both Backend and Admin.
-type noAdmin struct{ backend.Admin }
+type noAdmin struct{ ringadmin.Admin }
 
 // This example serves an in-memory backend, writes a key with Client, and reads it through
 // Consul's key/value API.

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/server"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -40,7 +41,7 @@ type Config struct {
 	// Backend stores the keys. It is required, and the caller remains responsible for closing it.
 	Backend backend.Backend
 	// Admin provides the members, the ring and the status. It is required.
-	Admin backend.Admin
+	Admin ringadmin.Admin
 	// Logger receives one line per request at debug level. If it is nil, nothing is logged.
 	Logger hclog.Logger
 	// Metrics serves /v1/agent/metrics in the Prometheus format. If it is nil, the route returns 404.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/catalog"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/server"
 )
@@ -46,7 +47,7 @@ type LockLister interface {
 type Asker interface {
 	// Statuses returns the status that each member of the ring reports, by member ID. It omits members that
 	// do not respond promptly.
-	Statuses(ctx context.Context) (map[string]*backend.Status, error)
+	Statuses(ctx context.Context) (map[string]*ringadmin.Status, error)
 }
 
 // QuorumReporter is an Admin that can report the Quorum field of its status without collecting the rest. The API
@@ -59,7 +60,7 @@ type QuorumReporter interface {
 // HealthReporter is an optional interface of Config.Admin. Without it, health checks call Status.
 type HealthReporter interface {
 	// Health returns the status without the fields that are costly to compute. It does not block.
-	Health() *backend.Status
+	Health() *ringadmin.Status
 }
 
 // The server detects these interfaces by type assertion, so its copies must have the same methods.

@@ -7,16 +7,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 )
 
 // zonedStore is a backend in which one change waits for confirmation.
 type zonedStore struct {
 	*apitest.Recorder
-	report backend.ZoneReport
+	report ringadmin.ZoneReport
 }
 
-func (s *zonedStore) Zones(context.Context) (*backend.ZoneReport, error) { return &s.report, nil }
+func (s *zonedStore) Zones(context.Context) (*ringadmin.ZoneReport, error) { return &s.report, nil }
 
 func (s *zonedStore) ConfirmZones(_ context.Context, id string) (uint64, error) {
 	if id != s.report.Unconfirmed.ID {
@@ -26,9 +27,9 @@ func (s *zonedStore) ConfirmZones(_ context.Context, id string) (uint64, error) 
 }
 
 func TestConfirmZonesNeedsOperatorWrite(t *testing.T) {
-	zones := []backend.ZoneMembers{{Name: "a", Members: []string{"m1", "m2"}}}
-	report := backend.ZoneReport{Zones: zones, Copies: 5, Pending: []string{"note"}, Unconfirmed: &backend.ZoneChange{
-		ID: "1a2b3c4d", Joins: []string{"m3"}, Moves: []backend.ZoneMove{{Member: "m1", From: "a", To: "b"}}, Zones: zones, CopiesBefore: 5, CopiesAfter: 3, Message: "why",
+	zones := []ringadmin.ZoneMembers{{Name: "a", Members: []string{"m1", "m2"}}}
+	report := ringadmin.ZoneReport{Zones: zones, Copies: 5, Pending: []string{"note"}, Unconfirmed: &ringadmin.ZoneChange{
+		ID: "1a2b3c4d", Joins: []string{"m3"}, Moves: []ringadmin.ZoneMove{{Member: "m1", From: "a", To: "b"}}, Zones: zones, CopiesBefore: 5, CopiesAfter: 3, Message: "why",
 	}}
 	n, root, changes := serveWithACLs(t, func(cfg *Config) { cfg.Backend = &zonedStore{cfg.Backend.(*apitest.Recorder), report} })
 	client := func(name, rules string) *Client {

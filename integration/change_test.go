@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
@@ -76,7 +77,7 @@ func (r *ring) requireFilled(keys []string, size int, m *cluster.Member) {
 }
 
 // awaitFinal waits until the members use one final configuration that consists of exactly them.
-func (r *ring) awaitFinal(members ...*cluster.Member) *backend.Ring {
+func (r *ring) awaitFinal(members ...*cluster.Member) *ringadmin.Ring {
 	r.t.Helper()
 	start := time.Now()
 	shape, err := cluster.WaitRing(r.ctx, members, nil)
@@ -299,7 +300,7 @@ func TestTwoRingsMeet(t *testing.T) {
 	t.Parallel()
 	threeMembers := func(c *cluster.Config) { c.Members, c.Founders = 3, 3 }
 	one, other := startRing(t, threeMembers), startRing(t, threeMembers, func(c *cluster.Config) { c.Args = []string{"-replicas", "3"} })
-	shapes := [2]*backend.Ring{one.awaitFinal(one.Members...), other.awaitFinal(other.Members...)}
+	shapes := [2]*ringadmin.Ring{one.awaitFinal(one.Members...), other.awaitFinal(other.Members...)}
 	require.NotEqual(t, shapes[0].RingID, shapes[1].RingID)
 	for i, r := range []*ring{one, other} {
 		_, err := r.targets()[0].Backend.Put(r.ctx, "whose", []byte(shapes[i].RingID), backend.PutOptions{})
@@ -327,7 +328,7 @@ func TestTwoRingsMeet(t *testing.T) {
 			r.must(err)
 			require.Equal(t, shapes[i].RingID, string(e.Value), target.Name)
 		}
-		members, err := r.targets()[0].Backend.(backend.Admin).Members(r.ctx)
+		members, err := r.targets()[0].Backend.(ringadmin.Admin).Members(r.ctx)
 		r.must(err)
 		require.Len(t, members, 3, "gossip merged the two rings")
 	}
@@ -349,17 +350,17 @@ func TestForcedRemoval(t *testing.T) {
 	}
 	a := stay[0]
 	r.must(a.WaitDown(r.ctx, gone...))
-	_, err := a.Remove(r.ctx, backend.RemoveRequest{Names: names})
+	_, err := a.Remove(r.ctx, ringadmin.RemoveRequest{Names: names})
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
 	t.Logf("without force: %v", err)
-	preview, err := a.Remove(r.ctx, backend.RemoveRequest{Names: names, Force: true})
+	preview, err := a.Remove(r.ctx, ringadmin.RemoveRequest{Names: names, Force: true})
 	r.must(err)
 	t.Logf("with force: %+v", preview)
 	require.Zero(t, preview.Epoch, "the removal ran without confirmation")
 	require.InDelta(t, 1, preview.AtRisk, 1e-9, "every key has lost a majority of its replicas")
 	require.Equal(t, []string{"a", "b"}, preview.Survivors)
 	start := time.Now()
-	report, err := a.Remove(r.ctx, backend.RemoveRequest{Names: names, Force: true, Confirm: true})
+	report, err := a.Remove(r.ctx, ringadmin.RemoveRequest{Names: names, Force: true, Confirm: true})
 	r.must(err)
 	require.NotZero(t, report.Epoch)
 	r.awaitFinal(stay...)
@@ -393,7 +394,7 @@ func TestForcedRemovalWithoutAMemberThatMissedAChange(t *testing.T) {
 	r.must(b.Kill())
 	r.must(slept.Thaw())
 	r.must(joined.WaitDown(r.ctx, a, b))
-	dead := backend.RemoveRequest{Names: []string{"a", "b"}, Force: true, Confirm: true}
+	dead := ringadmin.RemoveRequest{Names: []string{"a", "b"}, Force: true, Confirm: true}
 	_, err = joined.Remove(r.ctx, dead)
 	require.ErrorContains(t, err, "c missed ring changes that this member does not have either")
 	before, err := joined.Status(r.ctx)

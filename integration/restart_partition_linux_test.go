@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
@@ -47,7 +48,7 @@ func TestRestartIntoPartition(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(members, func(o backend.Member) bool {
+			if !slices.ContainsFunc(members, func(o ringadmin.Member) bool {
 				return o.Name == majority[2].Name && o.State == "alive" && o.GossipAddr != ""
 			}) {
 				return fmt.Errorf("it lists %+v", members)

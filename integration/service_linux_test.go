@@ -23,6 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -239,7 +240,7 @@ func (s *service) await(what string, condition func(context.Context) error) {
 func (s *service) awaitWholeRing() {
 	s.t.Helper()
 	s.await("all members to answer", func(ctx context.Context) error {
-		page, err := s.observer.Verify(ctx, backend.VerifyQuery{})
+		page, err := s.observer.Verify(ctx, ringadmin.VerifyQuery{})
 		if err == nil && len(page.Silent) > 0 {
 			return fmt.Errorf("no answer from %v", page.Silent)
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
@@ -60,7 +60,7 @@ func (r *ring) keysOverCap(zones []string) (over int) {
 		zoneOf[m.Name] = zones[i]
 	}
 	for i := range spreadKeys {
-		var where *backend.Location
+		var where *ringadmin.Location
 		r.must(r.retry("the owners of "+spreadKey(i), func(ctx context.Context) (err error) {
 			where, err = r.Members[0].Locate(ctx, spreadKey(i))
 			return err

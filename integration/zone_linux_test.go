@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/integration/internal/bank"
 	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
 	"github.com/chord-plugin/chord-plugin/integration/internal/lists"
@@ -80,8 +81,8 @@ func (z *zoneLoss) killZone(zone string) {
 
 	z.eventually("the removal of "+dead[0].Name, func(ctx context.Context) error {
 		shape, err := survivors[0].Ring(ctx)
-		if err == nil && slices.ContainsFunc(shape.Members, func(m backend.RingMember) bool { return m.Name == dead[0].Name }) {
-			_, err = survivors[0].Remove(ctx, backend.RemoveRequest{Names: []string{dead[0].Name}})
+		if err == nil && slices.ContainsFunc(shape.Members, func(m ringadmin.RingMember) bool { return m.Name == dead[0].Name }) {
+			_, err = survivors[0].Remove(ctx, ringadmin.RemoveRequest{Names: []string{dead[0].Name}})
 		}
 		return err
 	})

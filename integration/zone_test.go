@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/integration/internal/load"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -285,7 +286,7 @@ func (r *ring) awaitOutage(zone string, members []*cluster.Member) {
 }
 
 // awaitRing is like awaitFinal, but the ring may also contain members that are down.
-func (r *ring) awaitRing(members, down []*cluster.Member) *backend.Ring {
+func (r *ring) awaitRing(members, down []*cluster.Member) *ringadmin.Ring {
 	r.t.Helper()
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(r.ctx, zonePatience)

@@ -149,7 +149,7 @@ type Info struct {
 	Protocol int
 	// Capabilities names the plugin's features beyond backend.Backend:
 	//
-	//   - "admin": it serves backend.Admin.
+	//   - "admin": it serves ringadmin.Admin.
 	//   - "reshape": it also serves Leave, Remove and Verify, which other plugins reject with Invalid.
 	//   - "watch": it is a backend.Watcher.
 	//   - "fence-admin": it is a backend.FenceAdmin.

@@ -4,12 +4,13 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/popping"
 )
 
 var (
 	_ backend.Store      = (*Client)(nil)
-	_ backend.Admin      = (*Client)(nil)
+	_ ringadmin.Admin    = (*Client)(nil)
 	_ backend.Describer  = (*Client)(nil)
 	_ backend.FenceAdmin = (*Client)(nil)
 )
@@ -134,23 +135,23 @@ func (c *Client) DropFence(ctx context.Context, key string) (bool, error) {
 }
 
 // Status describes the plugin's node.
-func (c *Client) Status(ctx context.Context) (*backend.Status, error) {
-	return call(ctx, c, "", func(p *process) (*backend.Status, error) { return p.Status(ctx) })
+func (c *Client) Status(ctx context.Context) (*ringadmin.Status, error) {
+	return call(ctx, c, "", func(p *process) (*ringadmin.Status, error) { return p.Status(ctx) })
 }
 
 // Members lists every node known to gossip.
-func (c *Client) Members(ctx context.Context) ([]backend.Member, error) {
-	return call(ctx, c, "", func(p *process) ([]backend.Member, error) { return p.Members(ctx) })
+func (c *Client) Members(ctx context.Context) ([]ringadmin.Member, error) {
+	return call(ctx, c, "", func(p *process) ([]ringadmin.Member, error) { return p.Members(ctx) })
 }
 
 // Ring returns the configuration that assigns keys to members.
-func (c *Client) Ring(ctx context.Context) (*backend.Ring, error) {
-	return call(ctx, c, "", func(p *process) (*backend.Ring, error) { return p.Ring(ctx) })
+func (c *Client) Ring(ctx context.Context) (*ringadmin.Ring, error) {
+	return call(ctx, c, "", func(p *process) (*ringadmin.Ring, error) { return p.Ring(ctx) })
 }
 
 // Locate returns the owners of a key and the state of each owner's copy.
-func (c *Client) Locate(ctx context.Context, key string) (*backend.Location, error) {
-	return call(ctx, c, key, func(p *process) (*backend.Location, error) { return p.Locate(ctx, key) })
+func (c *Client) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
+	return call(ctx, c, key, func(p *process) (*ringadmin.Location, error) { return p.Locate(ctx, key) })
 }
 
 // Leave removes the plugin's member from the ring. It blocks until the member has handed over all its data.
@@ -161,12 +162,12 @@ func (c *Client) Leave(ctx context.Context) error {
 }
 
 // Remove removes failed members from the ring.
-func (c *Client) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
-	return call(ctx, c, "", func(p *process) (*backend.RemoveReport, error) { return p.Remove(ctx, req) })
+func (c *Client) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
+	return call(ctx, c, "", func(p *process) (*ringadmin.RemoveReport, error) { return p.Remove(ctx, req) })
 }
 
 // Verify compares the copies of a page of keys. It fails with TooLarge if the result exceeds the maximum
 // message size, which can happen with a very large page.
-func (c *Client) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
-	return call(ctx, c, "", func(p *process) (*backend.VerifyPage, error) { return p.Verify(ctx, q) })
+func (c *Client) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
+	return call(ctx, c, "", func(p *process) (*ringadmin.VerifyPage, error) { return p.Verify(ctx, q) })
 }

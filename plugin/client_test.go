@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -124,15 +125,15 @@ func TestAdmin(t *testing.T) {
 	c := open(t, map[string]string{"admin": "true"})
 	status, err := c.Status(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, &backend.Status{Name: "a", Role: "client", State: "serving", Epoch: 1<<64 - 1, Quorum: true, UptimeSeconds: 1.5}, status)
+	require.Equal(t, &ringadmin.Status{Name: "a", Role: "client", State: "serving", Epoch: 1<<64 - 1, Quorum: true, UptimeSeconds: 1.5}, status)
 	members, err := c.Members(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []backend.Member{{Name: "a", State: "alive"}, {Name: "b", State: "dead"}}, members)
+	require.Equal(t, []ringadmin.Member{{Name: "a", State: "alive"}, {Name: "b", State: "dead"}}, members)
 	_, err = c.Ring(t.Context())
 	require.Equal(t, &backend.Error{Code: backend.NotReady, Message: "the ring is not known yet"}, err)
 	location, err := c.Locate(t.Context(), "k")
 	require.NoError(t, err)
-	require.Equal(t, &backend.Location{Key: "k", Points: []string{"00ff"}, Owners: []backend.OwnerCopy{{Name: "a", Index: 1 << 52, Live: true}}}, location)
+	require.Equal(t, &ringadmin.Location{Key: "k", Points: []string{"00ff"}, Owners: []ringadmin.OwnerCopy{{Name: "a", Index: 1 << 52, Live: true}}}, location)
 
 	c = open(t, nil)
 	_, err = c.Status(t.Context())

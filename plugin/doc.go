@@ -3,7 +3,7 @@
 // in proto/backend.proto, so either side can be replaced by another program.
 //
 // A host calls Open with a configuration. The plugin is a separate binary or, with package builtin, the host's own.
-// The resulting Client implements backend.Backend, backend.Admin and every optional part of the contract that the
+// The resulting Client implements backend.Backend, ringadmin.Admin and every optional part of the contract that the
 // plugin's backend supports; see Client.Capabilities. The state of interactive transactions lives in the plugin, and
 // the state of locks in the host.
 //

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/backendtest"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
@@ -27,7 +28,7 @@ func connect(t *testing.T, b backend.Backend, clock locking.Clock) (*process, ra
 
 // serviceOf returns a service that serves b.
 func serviceOf(b backend.Backend) *service {
-	return newService(func(context.Context, map[string]string) (backend.Backend, backend.Admin, error) { return b, nil, nil }, "1")
+	return newService(func(context.Context, map[string]string) (backend.Backend, ringadmin.Admin, error) { return b, nil, nil }, "1")
 }
 
 // connectTo returns a Client on top of rpc.

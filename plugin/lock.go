@@ -73,7 +73,7 @@ func (c *Client) acquire(ctx context.Context, opts backend.LockOptions, lock fun
 type keeperLock interface {
 	backend.Lock
 	backend.LossReporter
-	backend.TokenRenewer
+	locking.TokenRenewer
 }
 
 // A restartLock is a lock whose client outlives the process through which it was acquired.

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -191,6 +192,6 @@ func TestStartedByHand(t *testing.T) {
 	require.ErrorContains(t, plugin.Serve(plugin.ServeConfig{}), "ServeConfig.Open is not set")
 }
 
-func unused(context.Context, map[string]string) (backend.Backend, backend.Admin, error) {
+func unused(context.Context, map[string]string) (backend.Backend, ringadmin.Admin, error) {
 	panic("opened without a host")
 }

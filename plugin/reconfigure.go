@@ -3,7 +3,7 @@ package plugin
 import (
 	"context"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -12,7 +12,7 @@ import (
 
 // Leave removes this node from the ring.
 func (s *service) Leave(ctx context.Context, _ *proto.LeaveRequest) (*proto.LeaveReply, error) {
-	return withAdmin(ctx, s, writes, func(ctx context.Context, a backend.Admin) (*proto.LeaveReply, error) {
+	return withAdmin(ctx, s, writes, func(ctx context.Context, a ringadmin.Admin) (*proto.LeaveReply, error) {
 		return &proto.LeaveReply{}, a.Leave(ctx)
 	})
 }
@@ -23,15 +23,15 @@ func (s *service) Remove(ctx context.Context, req *proto.RemoveRequest) (*proto.
 	for i, name := range req.GetNames() {
 		names[i] = string(name)
 	}
-	return withAdminJSON(ctx, s, writes, func(ctx context.Context, a backend.Admin) (*backend.RemoveReport, error) {
-		return a.Remove(ctx, backend.RemoveRequest{Names: names, Force: req.GetForce(), Confirm: req.GetConfirm()})
+	return withAdminJSON(ctx, s, writes, func(ctx context.Context, a ringadmin.Admin) (*ringadmin.RemoveReport, error) {
+		return a.Remove(ctx, ringadmin.RemoveRequest{Names: names, Force: req.GetForce(), Confirm: req.GetConfirm()})
 	})
 }
 
 // Verify compares the copies of a page of keys.
 func (s *service) Verify(ctx context.Context, req *proto.VerifyRequest) (*proto.Document, error) {
-	return withAdminJSON(ctx, s, verifyEffect(req.GetRepair()), func(ctx context.Context, a backend.Admin) (*backend.VerifyPage, error) {
-		return a.Verify(ctx, backend.VerifyQuery{After: string(req.GetAfter()), Limit: int(req.GetLimit()), Repair: req.GetRepair()})
+	return withAdminJSON(ctx, s, verifyEffect(req.GetRepair()), func(ctx context.Context, a ringadmin.Admin) (*ringadmin.VerifyPage, error) {
+		return a.Verify(ctx, ringadmin.VerifyQuery{After: string(req.GetAfter()), Limit: int(req.GetLimit()), Repair: req.GetRepair()})
 	})
 }
 
@@ -50,19 +50,19 @@ func (c *process) Leave(ctx context.Context) error {
 }
 
 // Remove implements Client.Remove.
-func (c *process) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+func (c *process) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	names := make([][]byte, len(req.Names))
 	for i, name := range req.Names {
 		names[i] = []byte(name)
 	}
-	return invokeJSON[*backend.RemoveReport](ctx, c, writes, "", func(ctx context.Context) (*proto.Document, error) {
+	return invokeJSON[*ringadmin.RemoveReport](ctx, c, writes, "", func(ctx context.Context) (*proto.Document, error) {
 		return c.rpc.Remove(ctx, &proto.RemoveRequest{Names: names, Force: req.Force, Confirm: req.Confirm})
 	})
 }
 
 // Verify implements Client.Verify.
-func (c *process) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
-	return invokeJSON[*backend.VerifyPage](ctx, c, verifyEffect(q.Repair), "", func(ctx context.Context) (*proto.Document, error) {
+func (c *process) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
+	return invokeJSON[*ringadmin.VerifyPage](ctx, c, verifyEffect(q.Repair), "", func(ctx context.Context) (*proto.Document, error) {
 		return c.rpc.Verify(ctx, &proto.VerifyRequest{After: []byte(q.After), Limit: int64(q.Limit), Repair: q.Repair})
 	})
 }

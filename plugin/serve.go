@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // ServeConfig configures Serve.
@@ -23,7 +24,7 @@ type ServeConfig struct {
 	// plugin, and again only if it failed. The context bounds the call, not the lifetime of the backend. A
 	// *backend.Error reaches the host unchanged; use backend.Invalid for a bad configuration. The returned
 	// Admin may be nil. If the backend is a Stopper, it is stopped before it is closed. Required.
-	Open func(ctx context.Context, config map[string]string) (backend.Backend, backend.Admin, error)
+	Open func(ctx context.Context, config map[string]string) (backend.Backend, ringadmin.Admin, error)
 	// Logger receives the log lines of go-plugin and of this package. It must write hclog's JSON format to
 	// standard error, where the host reads it, and must be created before Serve is called. Default: such a
 	// logger at level info.
@@ -59,7 +60,7 @@ func Serve(cfg ServeConfig) error {
 	if logger == nil {
 		logger = hclog.New(&hclog.LoggerOptions{Name: "plugin", Level: hclog.Info, Output: os.Stderr, JSONFormat: true})
 	}
-	s := newService(func(ctx context.Context, config map[string]string) (backend.Backend, backend.Admin, error) {
+	s := newService(func(ctx context.Context, config map[string]string) (backend.Backend, ringadmin.Admin, error) {
 		// From here on there is a backend to close, so writing a log line to a dead host must not kill the
 		// process.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -58,7 +59,7 @@ func dialServer(t *testing.T, register func(*grpc.Server)) *grpc.ClientConn {
 	return conn
 }
 
-func openMemory(context.Context, map[string]string) (backend.Backend, backend.Admin, error) {
+func openMemory(context.Context, map[string]string) (backend.Backend, ringadmin.Admin, error) {
 	return memory.New(backend.DefaultLimits()), nil, nil
 }
 
@@ -73,7 +74,7 @@ func codeOf(err error) backend.Code {
 // A service reports each of its states: unconfigured, being configured, serving and closed.
 func TestServiceLifecycle(t *testing.T) {
 	began, proceed := make(chan map[string]string), make(chan error)
-	rpc := dial(t, newService(func(ctx context.Context, config map[string]string) (backend.Backend, backend.Admin, error) {
+	rpc := dial(t, newService(func(ctx context.Context, config map[string]string) (backend.Backend, ringadmin.Admin, error) {
 		began <- config
 		if err := <-proceed; err != nil {
 			return nil, nil, err
@@ -133,7 +134,7 @@ func TestServiceLifecycle(t *testing.T) {
 // Close cancels an Open in progress.
 func TestCloseDuringConfigure(t *testing.T) {
 	began := make(chan struct{})
-	rpc := dial(t, newService(func(ctx context.Context, _ map[string]string) (backend.Backend, backend.Admin, error) {
+	rpc := dial(t, newService(func(ctx context.Context, _ map[string]string) (backend.Backend, ringadmin.Admin, error) {
 		close(began)
 		<-ctx.Done()
 		return nil, nil, ctx.Err()
@@ -153,7 +154,7 @@ func TestCloseDuringConfigure(t *testing.T) {
 func TestCloseBeforeConfigureReturns(t *testing.T) {
 	began := make(chan struct{})
 	store := memory.New(backend.DefaultLimits())
-	rpc := dial(t, newService(func(ctx context.Context, _ map[string]string) (backend.Backend, backend.Admin, error) {
+	rpc := dial(t, newService(func(ctx context.Context, _ map[string]string) (backend.Backend, ringadmin.Admin, error) {
 		close(began)
 		<-ctx.Done()
 		return store, nil, nil
@@ -172,7 +173,9 @@ func TestCloseBeforeConfigureReturns(t *testing.T) {
 }
 
 func TestOpenReturnsNothing(t *testing.T) {
-	rpc := dial(t, newService(func(context.Context, map[string]string) (backend.Backend, backend.Admin, error) { return nil, nil, nil }, "1"))
+	rpc := dial(t, newService(func(context.Context, map[string]string) (backend.Backend, ringadmin.Admin, error) {
+		return nil, nil, nil
+	}, "1"))
 	_, err := rpc.Configure(t.Context(), &proto.ConfigureRequest{})
 	require.Equal(t, backend.Internal, codeOf(err))
 }
@@ -271,7 +274,7 @@ func TestOlderPlugin(t *testing.T) {
 	_, err := c.Put(t.Context(), "k", nil, backend.PutOptions{})
 	require.Equal(t, backend.Invalid, backend.CodeOf(err))
 	require.ErrorContains(t, err, "older than this host")
-	_, err = c.Remove(t.Context(), backend.RemoveRequest{Names: []string{"b"}})
+	_, err = c.Remove(t.Context(), ringadmin.RemoveRequest{Names: []string{"b"}})
 	for call, err := range map[string]error{"Remove": err, "Leave": c.Leave(t.Context())} {
 		require.Equal(t, backend.Invalid, backend.CodeOf(err), call)
 		require.ErrorContains(t, err, "older than this host")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/opentx"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
@@ -52,7 +53,7 @@ func TestIdleTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New(backend.DefaultLimits())
 		tx := newRecordingTx(t, store)
-		s := newService(func(context.Context, map[string]string) (backend.Backend, backend.Admin, error) {
+		s := newService(func(context.Context, map[string]string) (backend.Backend, ringadmin.Admin, error) {
 			return scripted{Store: store, begin: func() (backend.Tx, error) { return tx, nil }}, nil, nil
 		}, "1")
 		defer func() { require.NoError(t, s.close()) }()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // runAgent starts an agent, waits until it prints its HTTP address, and returns it with its standard error.
@@ -95,7 +95,7 @@ func gossipOf(t *testing.T, url string) string {
 	t.Helper()
 	out, err := exec.CommandContext(bounded(t), binary(t), "status", "-json", "-http-addr", url).Output()
 	require.NoError(t, err)
-	var status backend.Status
+	var status ringadmin.Status
 	require.NoError(t, json.Unmarshal(out, &status))
 	return status.GossipAddr
 }

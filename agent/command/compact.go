@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -39,7 +39,7 @@ removed, a few minutes later.`
 	return c
 }
 
-func compactText(r *backend.CompactReport) string {
+func compactText(r *ringadmin.CompactReport) string {
 	text := fmt.Sprintf("compacted %q from %s to %s", r.Name, size(float64(r.BytesBefore)), size(float64(r.BytesAfter)))
 	if r.DiskTotal > 0 {
 		text += fmt.Sprintf("; %s of %s free", size(float64(r.DiskFree)), size(float64(r.DiskTotal)))

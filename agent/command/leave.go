@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
@@ -67,7 +67,7 @@ or waits until it finds the ring.
 // checkCopiesWithout warns if the ring's zones would allow fewer copies once a member has left, and returns an
 // error if some of those copies would be on members that are down. The member itself makes no such check,
 // because it also leaves when it is about to stop, and then staying in the ring could cost the quorum.
-func (a *clientFlags) checkCopiesWithout(ctx context.Context, agent *httpapi.Client, leaver *backend.Status) error {
+func (a *clientFlags) checkCopiesWithout(ctx context.Context, agent *httpapi.Client, leaver *ringadmin.Status) error {
 	if leaver.Zones == nil {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (a *clientFlags) leave(ctx context.Context, agent *httpapi.Client) error {
 		result <- agent.Leave(ctx)
 	}()
 	p := a.progress()
-	_, err := a.pollRing(watching, agent, time.Now(), func(ring *backend.Ring) (bool, error) {
+	_, err := a.pollRing(watching, agent, time.Now(), func(ring *ringadmin.Ring) (bool, error) {
 		return false, p.show(time.Now(), changeText(ring))
 	})
 	if watching.Err() == nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -39,17 +40,17 @@ func TestOperator(t *testing.T) {
 	})
 }
 
-// scripted is a fake backend.Admin. It returns the elements of each list in order, and then keeps repeating
+// scripted is a fake ringadmin.Admin. It returns the elements of each list in order, and then keeps repeating
 // the last one.
 type scripted struct {
-	Rings  []backend.Ring
-	Report backend.RemoveReport
+	Rings  []ringadmin.Ring
+	Report ringadmin.RemoveReport
 	// Confirmed is the report for a request with Confirm set.
-	Confirmed backend.RemoveReport
-	Pages     []backend.VerifyPage
-	State     backend.Status
+	Confirmed ringadmin.RemoveReport
+	Pages     []ringadmin.VerifyPage
+	State     ringadmin.Status
 	// Answers holds the status of each member that answers, by ID.
-	Answers map[string]*backend.Status
+	Answers map[string]*ringadmin.Status
 	// Leaves is the number of Ring calls after which Leave returns. With 0, it returns immediately.
 	Leaves int
 	// Fails, if set, is the error that every change returns.
@@ -123,23 +124,23 @@ func (s *scripted) record(what string, v any) error {
 	return nil
 }
 
-func (s *scripted) Status(context.Context) (*backend.Status, error) {
+func (s *scripted) Status(context.Context) (*ringadmin.Status, error) {
 	status := s.State
 	status.Name, status.State, status.RingID = "a", "serving", "ring-1"
 	return &status, nil
 }
 
-func (s *scripted) Statuses(context.Context) (map[string]*backend.Status, error) {
+func (s *scripted) Statuses(context.Context) (map[string]*ringadmin.Status, error) {
 	return s.Answers, nil
 }
 
-func (s *scripted) Members(context.Context) ([]backend.Member, error) { return nil, nil }
+func (s *scripted) Members(context.Context) ([]ringadmin.Member, error) { return nil, nil }
 
-func (s *scripted) Locate(context.Context, string) (*backend.Location, error) {
+func (s *scripted) Locate(context.Context, string) (*ringadmin.Location, error) {
 	return nil, backend.Errorf(backend.Internal, "", "unexpected call")
 }
 
-func (s *scripted) Ring(context.Context) (*backend.Ring, error) {
+func (s *scripted) Ring(context.Context) (*ringadmin.Ring, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.Rings) == 0 {
@@ -171,7 +172,7 @@ func (s *scripted) Leave(ctx context.Context) error {
 	}
 }
 
-func (s *scripted) Remove(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+func (s *scripted) Remove(_ context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	if err := s.record("remove", req); err != nil {
 		return nil, err
 	}
@@ -182,7 +183,7 @@ func (s *scripted) Remove(_ context.Context, req backend.RemoveRequest) (*backen
 	return &report, nil
 }
 
-func (s *scripted) Verify(_ context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+func (s *scripted) Verify(_ context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 	if err := s.record("verify", q); err != nil {
 		return nil, err
 	}
@@ -232,17 +233,17 @@ func TestFormatting(t *testing.T) {
 }
 
 func TestHealthSummary(t *testing.T) {
-	said := func(s backend.Status, may int) string { s.MayFail = &may; return healthSummary(&s)[0] }
-	require.Equal(t, "all keys are available; 1 more failure can be tolerated", said(backend.Status{Members: 3}, 1))
-	require.Equal(t, "all keys are available; no further failure can be tolerated", said(backend.Status{Members: 3}, 0))
-	require.Contains(t, said(backend.Status{Members: 3, NeedsDamaged: true}, 0), "some keys may be unavailable")
-	require.Equal(t, "some keys are unavailable: too many members are down", said(backend.Status{Members: 3}, -1))
-	require.Equal(t, "all keys are unavailable: too many members are down", said(backend.Status{Members: 3, AllUnavailable: true}, -1))
-	require.Equal(t, "no keys are available at the moment", said(backend.Status{Members: 3, Halted: true}, 1))
+	said := func(s ringadmin.Status, may int) string { s.MayFail = &may; return healthSummary(&s)[0] }
+	require.Equal(t, "all keys are available; 1 more failure can be tolerated", said(ringadmin.Status{Members: 3}, 1))
+	require.Equal(t, "all keys are available; no further failure can be tolerated", said(ringadmin.Status{Members: 3}, 0))
+	require.Contains(t, said(ringadmin.Status{Members: 3, NeedsDamaged: true}, 0), "some keys may be unavailable")
+	require.Equal(t, "some keys are unavailable: too many members are down", said(ringadmin.Status{Members: 3}, -1))
+	require.Equal(t, "all keys are unavailable: too many members are down", said(ringadmin.Status{Members: 3, AllUnavailable: true}, -1))
+	require.Equal(t, "no keys are available at the moment", said(ringadmin.Status{Members: 3, Halted: true}, 1))
 }
 
 func TestHealthSummaryOfProblemsAndWarnings(t *testing.T) {
-	s := &backend.Status{Change: "confirm the change"}
+	s := &ringadmin.Status{Change: "confirm the change"}
 	problem.AddTo(s, []problem.Problem{problem.MembersDown.New("confirm the change"), problem.ZoneUnset.New("only two zones")})
 	require.Equal(t, []string{"! confirm the change [members_down]", "warning: only two zones [zone_unset]", ""}, healthSummary(s))
 	require.Contains(t, statusPairs(s), [2]string{"change", "blocked; see above"})
@@ -250,13 +251,13 @@ func TestHealthSummaryOfProblemsAndWarnings(t *testing.T) {
 
 func TestRepairText(t *testing.T) {
 	require.Empty(t, repairText(nil))
-	require.Equal(t, "no full pass yet; copies repaired: 0 here, 0 on other members", repairText(&backend.RepairStatus{LastSeconds: -1}))
+	require.Equal(t, "no full pass yet; copies repaired: 0 here, 0 on other members", repairText(&ringadmin.RepairStatus{LastSeconds: -1}))
 	require.Equal(t, "running with b, 25.0% done; pending with b, c; last full pass 1m30s ago; copies repaired: 3 here, 4 on other members",
-		repairText(&backend.RepairStatus{Running: true, With: "b", Done: 0.25, Behind: []string{"b", "c"}, Received: 3, Given: 4, LastSeconds: 90}))
+		repairText(&ringadmin.RepairStatus{Running: true, With: "b", Done: 0.25, Behind: []string{"b", "c"}, Received: 3, Given: 4, LastSeconds: 90}))
 }
 
 func TestForcedRemovalPromisesNothingBesideDamage(t *testing.T) {
-	text := riskText([]string{"c"}, &backend.RemoveReport{Survivors: []string{"a", "b"}, Unreadable: []backend.UnreadableKeys{{Member: "b", Count: 1, Keys: `"k"`}}})
+	text := riskText([]string{"c"}, &ringadmin.RemoveReport{Survivors: []string{"a", "b"}, Unreadable: []ringadmin.UnreadableKeys{{Member: "b", Count: 1, Keys: `"k"`}}})
 	require.Contains(t, text, `"b" cannot read "k"`)
 	require.NotContains(t, text, "No acknowledged writes will be lost")
 }

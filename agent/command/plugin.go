@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/s3"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -47,7 +48,7 @@ func servePlugin(stderr io.Writer) int {
 	ended := make(chan error, 2) // by Serve, or by the node's failure
 	config := plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
-		Open: func(ctx context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
+		Open: func(ctx context.Context, given map[string]string) (backend.Backend, ringadmin.Admin, error) {
 			n, err := agent.OpenPlugin(ctx, given, os.Environ(), s3.Open, log, logger, version)
 			if err != nil {
 				return nil, nil, err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
@@ -73,7 +73,7 @@ func (p *progress) end() error {
 }
 
 // changeText describes the progress of a ring change in one line.
-func changeText(r *backend.Ring) string {
+func changeText(r *ringadmin.Ring) string {
 	text := fmt.Sprintf("epoch %d", r.Epoch)
 	if r.Change != "" {
 		text += ": " + r.Change
@@ -87,7 +87,7 @@ func changeText(r *backend.Ring) string {
 }
 
 // syncText describes a member's progress in copying the keys that it will own.
-func syncText(m backend.RingMember) string {
+func syncText(m ringadmin.RingMember) string {
 	switch {
 	case m.Synced:
 		return "done"

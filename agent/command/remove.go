@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
@@ -54,14 +55,14 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 	case err != nil:
 		return err
 	}
-	req := backend.RemoveRequest{Names: names, Force: r.force}
+	req := ringadmin.RemoveRequest{Names: names, Force: r.force}
 	if r.force {
 		if err := r.confirm(ctx, agent, req); err != nil {
 			return err
 		}
 		req.Confirm = true
 	}
-	report, err := withTimeout(ctx, r.clientFlags, func(ctx context.Context) (*backend.RemoveReport, error) { return agent.Remove(ctx, req) })
+	report, err := withTimeout(ctx, r.clientFlags, func(ctx context.Context) (*ringadmin.RemoveReport, error) { return agent.Remove(ctx, req) })
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,7 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 }
 
 // warnOfDroppedKeys names the keys whose damaged copies the survivors of a forced removal have dropped.
-func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Client, after *backend.Ring) {
+func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Client, after *ringadmin.Ring) {
 	statuses, err := withTimeout(ctx, r.clientFlags, agent.Statuses)
 	var unknown []string
 	for _, m := range after.Members {
@@ -113,8 +114,8 @@ func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Cl
 }
 
 // confirm prints the risk of a forced removal and asks the user to confirm it.
-func (r *removeCommand) confirm(ctx context.Context, agent *httpapi.Client, req backend.RemoveRequest) error {
-	report, err := withTimeout(ctx, r.clientFlags, func(ctx context.Context) (*backend.RemoveReport, error) { return agent.Remove(ctx, req) })
+func (r *removeCommand) confirm(ctx context.Context, agent *httpapi.Client, req ringadmin.RemoveRequest) error {
+	report, err := withTimeout(ctx, r.clientFlags, func(ctx context.Context) (*ringadmin.RemoveReport, error) { return agent.Remove(ctx, req) })
 	if err != nil {
 		return err
 	}
@@ -133,7 +134,7 @@ func (r *removeCommand) confirm(ctx context.Context, agent *httpapi.Client, req 
 }
 
 // riskText describes the consequences of a forced removal.
-func riskText(names []string, report *backend.RemoveReport) string {
+func riskText(names []string, report *ringadmin.RemoveReport) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "This will forcibly remove %s, leaving %s.\n", quoted(names), quoted(report.Survivors))
 	if report.AtRisk > 0 {
@@ -167,18 +168,18 @@ func riskText(names []string, report *backend.RemoveReport) string {
 }
 
 // wait displays the progress of a removal until it completes, and returns the resulting ring.
-func (r *removeCommand) wait(ctx context.Context, agent *httpapi.Client, before *backend.Ring, report *backend.RemoveReport, names []string) (*backend.Ring, error) {
+func (r *removeCommand) wait(ctx context.Context, agent *httpapi.Client, before *ringadmin.Ring, report *ringadmin.RemoveReport, names []string) (*ringadmin.Ring, error) {
 	gone := map[string]bool{} // by ID, because a new member may reuse a name
 	for _, m := range before.Members {
 		if slices.Contains(names, m.Name) {
 			gone[m.ID] = true
 		}
 	}
-	stays := func(ring *backend.Ring) int {
-		return slices.IndexFunc(ring.Members, func(m backend.RingMember) bool { return gone[m.ID] })
+	stays := func(ring *ringadmin.Ring) int {
+		return slices.IndexFunc(ring.Members, func(m ringadmin.RingMember) bool { return gone[m.ID] })
 	}
 	p := r.progress()
-	after, err := r.pollRing(ctx, agent, time.Now(), func(ring *backend.Ring) (bool, error) {
+	after, err := r.pollRing(ctx, agent, time.Now(), func(ring *ringadmin.Ring) (bool, error) {
 		// If the agent only learned of the change after it had completed, the report already has the final
 		// epoch.
 		if !ring.Joint && (ring.Epoch > report.Epoch || stays(ring) < 0) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
@@ -55,7 +56,7 @@ func (r *restoreCommand) restorePoint(ctx context.Context, location string) erro
 }
 
 // openAt restores a point, and opens the ring. held is nil unless the ring is a standby.
-func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Time, held *backend.StandbyStatus) error {
+func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Time, held *ringadmin.StandbyStatus) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	notice := time.AfterFunc(slowTarget, func() {
@@ -97,7 +98,7 @@ func (r *restoreCommand) openWithoutStandby(ctx context.Context, location string
 
 // promote opens a standby at a point. It leaves the mark first, because the agent may finish the restore after this
 // command was interrupted.
-func (r *restoreCommand) promote(ctx context.Context, location string, c *points.Catalog, p *points.Point, held *backend.StandbyStatus) error {
+func (r *restoreCommand) promote(ctx context.Context, location string, c *points.Catalog, p *points.Point, held *ringadmin.StandbyStatus) error {
 	own, err := r.ownLabel(ctx)
 	if err != nil {
 		return err
@@ -126,11 +127,11 @@ func (r *restoreCommand) promote(ctx context.Context, location string, c *points
 }
 
 // send merges the files of a point, and restores the result. onSending is as for restore.
-func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *backend.StandbyStatus, onSending func()) error {
+func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *ringadmin.StandbyStatus, onSending func()) error {
 	merged, discard, err := r.input.merge(r.clientFlags, func(m *points.Merger) (*points.Merged, error) {
 		m.NeedsRecords = r.request.Tokens
 		if r.standby {
-			m.Hold = standby.Name(backend.StandbyStatus{Of: c.Ring, Point: p.ID, Time: p.At})
+			m.Hold = standby.Name(ringadmin.StandbyStatus{Of: c.Ring, Point: p.ID, Time: p.At})
 		}
 		return m.Merge(ctx, c, p)
 	})
@@ -149,7 +150,7 @@ func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.
 
 // inspectRing returns the state of a standby, or nil for any other ring. It fails with errHoldsKeys if the agent would
 // refuse the restore, so that nothing is downloaded in vain.
-func (r *restoreCommand) inspectRing(ctx context.Context) (held *backend.StandbyStatus, _ error) {
+func (r *restoreCommand) inspectRing(ctx context.Context) (held *ringadmin.StandbyStatus, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, updatePatience+defaultTimeout)
 	defer cancel()
 	err := r.withClient(func(agent *httpapi.Client) error {
@@ -171,7 +172,7 @@ func (r *restoreCommand) inspectRing(ctx context.Context) (held *backend.Standby
 }
 
 // awaitUpdate returns the agent's status once no recent update of a standby is under way.
-func (r *restoreCommand) awaitUpdate(ctx context.Context, agent *httpapi.Client) (*backend.Status, error) {
+func (r *restoreCommand) awaitUpdate(ctx context.Context, agent *httpapi.Client) (*ringadmin.Status, error) {
 	notice := sync.OnceFunc(func() { fmt.Fprintln(r.stderr, "waiting up to a minute for an update of the standby to finish") })
 	for began := time.Now(); ; {
 		status, err := agent.Status(ctx)

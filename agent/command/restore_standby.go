@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
@@ -243,7 +243,7 @@ func (r *restoreCommand) ownLabel(ctx context.Context) (label string, _ error) {
 }
 
 // withOwnPoint adds to an error about the target that a standby can do without it.
-func withOwnPoint(err error, held *backend.StandbyStatus) error {
+func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 	if held == nil || held.Point == "" {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -30,13 +31,13 @@ const otherRing = "0123abcd"
 // restoredRing is the backend of an agent that only counts its restores.
 type restoredRing struct {
 	*memory.Store
-	status backend.Status
+	status ringadmin.Status
 	// These errors fail a call.
 	statusErr, snapshotErr, restoreErr error
 	// onSnapshot, if set, is called before a snapshot is sent.
 	onSnapshot func()
 	// laterStatus, if set, replaces status once a restore has begun.
-	laterStatus *backend.Status
+	laterStatus *ringadmin.Status
 
 	restores atomic.Int32
 	// savedFiles is the number of files with earlier keys at the last restore.
@@ -48,7 +49,7 @@ type restoredAdmin struct {
 	ring *restoredRing
 }
 
-func (a *restoredAdmin) Status(context.Context) (*backend.Status, error) {
+func (a *restoredAdmin) Status(context.Context) (*ringadmin.Status, error) {
 	status := a.ring.status
 	if a.ring.laterStatus != nil && a.ring.restores.Load() > 0 {
 		status = *a.ring.laterStatus
@@ -56,7 +57,7 @@ func (a *restoredAdmin) Status(context.Context) (*backend.Status, error) {
 	return &status, a.ring.statusErr
 }
 
-func (r *restoredRing) Restore(_ context.Context, _ backend.RestoreOptions, entries func(func(*backend.Entry) error) error) (int, error) {
+func (r *restoredRing) Restore(_ context.Context, _ ringadmin.RestoreOptions, entries func(func(*backend.Entry) error) error) (int, error) {
 	r.restores.Add(1)
 	r.savedFiles.Store(int32(len(filesWithEarlierKeys())))
 	if err := entries(func(*backend.Entry) error { return nil }); err != nil {
@@ -66,7 +67,7 @@ func (r *restoredRing) Restore(_ context.Context, _ backend.RestoreOptions, entr
 }
 
 // RestoreWithRecords lets the ring be a standby.
-func (r *restoredRing) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions,
+func (r *restoredRing) RestoreWithRecords(ctx context.Context, opts ringadmin.RestoreOptions,
 	entries func(func(*backend.Entry) error) error, _ func(context.Context) error,
 ) (keys int, missed []string, err error) {
 	keys, err = r.Restore(ctx, opts, entries)
@@ -74,7 +75,7 @@ func (r *restoredRing) RestoreWithRecords(ctx context.Context, opts backend.Rest
 }
 
 // ReadInstant is reached only if the snapshot is to fail.
-func (r *restoredRing) ReadInstant(context.Context, func(backend.Instance) error) error {
+func (r *restoredRing) ReadInstant(context.Context, func(ringadmin.Instance) error) error {
 	return r.snapshotErr
 }
 
@@ -142,7 +143,7 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 		"invalid":                 {&restoredRing{restoreErr: injected(backend.Invalid)}, false},
 		"too large":               {&restoredRing{restoreErr: injected(backend.TooLarge)}, false},
 		"unauthorized":            {&restoredRing{restoreErr: injected(backend.Unauthorized)}, false},
-		"too large after a start": {&restoredRing{restoreErr: injected(backend.TooLarge), status: backend.Status{Halted: true}}, true},
+		"too large after a start": {&restoredRing{restoreErr: injected(backend.TooLarge), status: ringadmin.Status{Halted: true}}, true},
 		"invalid without status":  {&restoredRing{restoreErr: injected(backend.Invalid), statusErr: injected(backend.Internal)}, true},
 		"unknown outcome":         {&restoredRing{restoreErr: injected(backend.UnknownOutcome)}, true},
 		"no quorum":               {&restoredRing{restoreErr: injected(backend.NoQuorum)}, true},
@@ -164,15 +165,15 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 }
 
 func TestFailedPromotionRemovesItsMarkOnlyFromAStandby(t *testing.T) {
-	standby := backend.Status{RingID: "4567cdef", Halted: true, Standby: &backend.StandbyStatus{Of: otherRing}}
+	standby := ringadmin.Status{RingID: "4567cdef", Halted: true, Standby: &ringadmin.StandbyStatus{Of: otherRing}}
 	for name, tc := range map[string]struct {
 		failure backend.Code
-		later   backend.Status
+		later   ringadmin.Status
 		marks   int
 	}{
 		"refused":                     {backend.Unauthorized, standby, 0},
-		"refused after a start":       {backend.Invalid, backend.Status{Halted: true}, 1},
-		"promoted by another command": {backend.Invalid, backend.Status{}, 1},
+		"refused after a start":       {backend.Invalid, ringadmin.Status{Halted: true}, 1},
+		"promoted by another command": {backend.Invalid, ringadmin.Status{}, 1},
 		"unknown outcome":             {backend.UnknownOutcome, standby, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -189,7 +190,7 @@ func TestFailedPromotionRemovesItsMarkOnlyFromAStandby(t *testing.T) {
 
 // The first command may yet succeed. Both give their promotion the same time, because the last point is an hour old.
 func TestRefusedPromotionKeepsTheMarkOfAnotherCommand(t *testing.T) {
-	standby := backend.Status{RingID: "4567cdef", Halted: true, Standby: &backend.StandbyStatus{Of: otherRing}}
+	standby := ringadmin.Status{RingID: "4567cdef", Halted: true, Standby: &ringadmin.StandbyStatus{Of: otherRing}}
 	first := &restoredRing{status: standby, restoreErr: injected(backend.UnknownOutcome)}
 	_, out := first.restore(t.Context(), t, "-at latest target")
 	target, err := filepath.Abs("target")
@@ -275,8 +276,8 @@ func TestInterruptedSaveStopsTheRestore(t *testing.T) {
 
 func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 	standbyAt := func(point string, age time.Duration) *restoredRing {
-		held := &backend.StandbyStatus{Of: otherRing, Point: point, Time: time.Now().Add(-age)}
-		return &restoredRing{status: backend.Status{Halted: true, Standby: held}}
+		held := &ringadmin.StandbyStatus{Of: otherRing, Point: point, Time: time.Now().Add(-age)}
+		return &restoredRing{status: ringadmin.Status{Halted: true, Standby: held}}
 	}
 	for name, tc := range map[string]struct {
 		ring       *restoredRing
@@ -307,7 +308,7 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"a standby without -at":      {&restoredRing{}, "-replace -standby ring.snap", "-standby requires -at"},
 		"a standby of a silent ring": {&restoredRing{}, "-replace -standby -at latest target", "add -yes"},
 		"a standby of itself": {
-			&restoredRing{status: backend.Status{RingID: otherRing}}, "-replace -standby -yes -at latest target", "its own standby",
+			&restoredRing{status: ringadmin.Status{RingID: otherRing}}, "-replace -standby -yes -at latest target", "its own standby",
 		},
 		"a standby with unsaved keys": {
 			&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace -standby -yes -at latest target", "could not be saved",

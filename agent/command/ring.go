@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
@@ -43,7 +44,7 @@ joint, both the old and the new owners are responsible for each key.`
 func (a *clientFlags) watchRing(ctx context.Context, agent *httpapi.Client) error {
 	over := isTerminal(a.stdout) && !a.json
 	first := true
-	_, err := a.pollRing(ctx, agent, time.Time{}, func(ring *backend.Ring) (bool, error) {
+	_, err := a.pollRing(ctx, agent, time.Time{}, func(ring *ringadmin.Ring) (bool, error) {
 		switch {
 		case over: // move the cursor home and clear the screen
 			if _, err := io.WriteString(unescaped(a.stdout), "\x1b[H\x1b[J"); err != nil {
@@ -63,7 +64,7 @@ func (a *clientFlags) watchRing(ctx context.Context, agent *httpapi.Client) erro
 // pollRing fetches the ring every second until f returns true or an error, and returns the last ring. It
 // tolerates an unresponsive agent for the length of the timeout. answered is the time of the agent's last
 // response.
-func (a *clientFlags) pollRing(ctx context.Context, agent *httpapi.Client, answered time.Time, f func(*backend.Ring) (bool, error)) (*backend.Ring, error) {
+func (a *clientFlags) pollRing(ctx context.Context, agent *httpapi.Client, answered time.Time, f func(*ringadmin.Ring) (bool, error)) (*ringadmin.Ring, error) {
 	again := time.NewTicker(pollInterval)
 	defer again.Stop()
 	for {
@@ -87,7 +88,7 @@ func (a *clientFlags) pollRing(ctx context.Context, agent *httpapi.Client, answe
 	}
 }
 
-func (a *clientFlags) printRing(ring *backend.Ring) error {
+func (a *clientFlags) printRing(ring *ringadmin.Ring) error {
 	if a.json {
 		return printJSON(a.stdout, ring)
 	}
@@ -140,7 +141,7 @@ func (a *clientFlags) printRing(ring *backend.Ring) error {
 }
 
 // copiesOfEachKey returns how many members hold each key, once any ring change is complete.
-func copiesOfEachKey(ring *backend.Ring) int {
+func copiesOfEachKey(ring *ringadmin.Ring) int {
 	if ring.Copies > 0 {
 		return ring.Copies
 	}

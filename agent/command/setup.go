@@ -16,7 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/agent/internal/install"
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -157,7 +157,7 @@ func (s *streams) startAgent(ctx context.Context, machine *install.Machine, need
 		restart = err == nil && status.RingID == ""
 	}
 	began := time.Now()
-	var status *backend.Status
+	var status *ringadmin.Status
 	err := machine.Start(ctx, restart)
 	if err == nil {
 		status, err = askNewAgent(ctx)
@@ -179,15 +179,15 @@ func (s *streams) startAgent(ctx context.Context, machine *install.Machine, need
 	return nil
 }
 
-func isRestartDue(status *backend.Status) bool {
-	return slices.ContainsFunc(problem.In(status, backend.SeverityWarning), func(d backend.Diagnostic) bool {
+func isRestartDue(status *ringadmin.Status) bool {
+	return slices.ContainsFunc(problem.In(status, ringadmin.SeverityWarning), func(d ringadmin.Diagnostic) bool {
 		return d.Kind == problem.RestartDue.Name
 	})
 }
 
 // askNewAgent returns the status of the agent that systemd has started. systemd also reports success for a member that
 // has left, and exits at once.
-func askNewAgent(ctx context.Context) (*backend.Status, error) {
+func askNewAgent(ctx context.Context) (*ringadmin.Status, error) {
 	client, err := httpapi.NewClient(httpapi.ClientConfig{Addr: agent.SocketAddr(bundle.DataDir), StartWait: startWait})
 	if err != nil {
 		return nil, err

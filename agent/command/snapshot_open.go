@@ -18,6 +18,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/command/internal/throwaway"
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -167,7 +168,7 @@ func (r timedReader) List(ctx context.Context, q backend.ListQuery) (*backend.Li
 }
 
 // findServer follows -server, or else describes the server beside the agent. host may be nil.
-func (o *openCommand) findServer(host *backend.HostStatus) (*throwaway.Server, error) {
+func (o *openCommand) findServer(host *ringadmin.HostStatus) (*throwaway.Server, error) {
 	const advice = "Run the command with sudo on a machine whose server uses the PostgreSQL socket, or give -server and -config"
 	if o.program != "" {
 		program, err := exec.LookPath(o.program)
@@ -189,8 +190,8 @@ func (o *openCommand) findServer(host *backend.HostStatus) (*throwaway.Server, e
 	return server, nil
 }
 
-func (o *openCommand) findPrefix(status *backend.Status) (string, error) {
-	clusters := *cmp.Or(status.HostClusters, new([]backend.HostCluster))
+func (o *openCommand) findPrefix(status *ringadmin.Status) (string, error) {
+	clusters := *cmp.Or(status.HostClusters, new([]ringadmin.HostCluster))
 	switch {
 	case o.prefix != nil:
 		return strings.TrimPrefix(strings.TrimSuffix(*o.prefix, "/")+"/", "/"), nil

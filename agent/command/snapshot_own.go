@@ -13,7 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/agent/internal/ringdir"
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
@@ -33,7 +33,7 @@ func (in *pointInput) locate(ctx context.Context, a *clientFlags, args []string)
 
 // useOwnFiles returns the location at which the agent's ring saves, and prepares to read that ring's files there.
 func (in *pointInput) useOwnFiles(ctx context.Context, a *clientFlags) (location string, _ error) {
-	var status *backend.Status
+	var status *ringadmin.Status
 	err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) (err error) {
 		status, err = agent.Status(ctx)
 		return err
@@ -41,8 +41,8 @@ func (in *pointInput) useOwnFiles(ctx context.Context, a *clientFlags) (location
 	if err != nil {
 		return "", fmt.Errorf("%w\nTo do without an agent, name the directory or bucket", err)
 	}
-	schedules := *cmp.Or(status.Snapshots, new([]backend.SnapshotSchedule))
-	i := slices.IndexFunc(schedules, func(s backend.SnapshotSchedule) bool { return !s.Command && s.Target != "" })
+	schedules := *cmp.Or(status.Snapshots, new([]ringadmin.SnapshotSchedule))
+	i := slices.IndexFunc(schedules, func(s ringadmin.SnapshotSchedule) bool { return !s.Command && s.Target != "" })
 	if i < 0 {
 		return "", errors.New("no node of the ring has a snapshot_dir; name the directory or bucket with the snapshots")
 	}

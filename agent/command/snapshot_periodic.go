@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
@@ -21,7 +22,7 @@ type periodicSave struct {
 	*clientFlags
 	series *backup.Series
 	// entry is what the command reports to the ring. It outlasts the command, which may fail to start again.
-	entry backend.SnapshotSchedule
+	entry ringadmin.SnapshotSchedule
 	// closed is set if the ring has been found closed since the last save.
 	closed bool
 }
@@ -52,7 +53,7 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 	}
 	host, _ := os.Hostname() // only for display
 	p := &periodicSave{clientFlags: a, series: series}
-	p.entry = backend.SnapshotSchedule{Name: cmp.Or(host, "localhost"), Target: absolute(series.Store.Path(series.Name)), IntervalSeconds: every.Seconds()}
+	p.entry = ringadmin.SnapshotSchedule{Name: cmp.Or(host, "localhost"), Target: absolute(series.Store.Path(series.Name)), IntervalSeconds: every.Seconds()}
 	series.Ledger = &backup.Ledger{Jobs: agentJobs{a}, Job: backup.CommandLedger, Writer: p.entry.Name, Interval: every}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

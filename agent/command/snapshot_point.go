@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -84,7 +84,7 @@ func (in *pointInput) parse() (time.Time, error) {
 }
 
 // find returns the point that a target has for a time. held is nil unless the ring is a standby.
-func (in *pointInput) find(ctx context.Context, location string, at time.Time, held *backend.StandbyStatus) (*points.Catalog, *points.Point, error) {
+func (in *pointInput) find(ctx context.Context, location string, at time.Time, held *ringadmin.StandbyStatus) (*points.Catalog, *points.Point, error) {
 	span := points.Span{From: at, To: at}
 	if held != nil { // It also matters whether the other ring is still saving.
 		span.To = time.Time{}
@@ -106,7 +106,7 @@ func (in *pointInput) unchanged(err error) error {
 }
 
 // load returns the catalog of the chosen ring in a target.
-func (in *pointInput) load(ctx context.Context, location string, span points.Span, held *backend.StandbyStatus) (*points.Catalog, error) {
+func (in *pointInput) load(ctx context.Context, location string, span points.Span, held *ringadmin.StandbyStatus) (*points.Catalog, error) {
 	store, err := openStore(location)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (in *pointInput) load(ctx context.Context, location string, span points.Spa
 }
 
 // chooseRing follows -ring. Without that, a standby stays with the ring whose point it holds.
-func (in *pointInput) chooseRing(all []*points.Catalog, at time.Time, held *backend.StandbyStatus) (*points.Catalog, error) {
+func (in *pointInput) chooseRing(all []*points.Catalog, at time.Time, held *ringadmin.StandbyStatus) (*points.Catalog, error) {
 	if held == nil {
 		return points.ChooseRing(all, in.ring, at)
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
@@ -76,7 +76,7 @@ copy of the key. During a ring change, outgoing owners are marked "(before)". Wi
 	return c
 }
 
-func ownerRow(name string, o *backend.OwnerCopy) []string {
+func ownerRow(name string, o *ringadmin.OwnerCopy) []string {
 	return []string{name, shortID(o.ID), o.Zone, o.State, o.Ballot, strconv.FormatUint(o.Index, 10), strconv.FormatBool(o.Live), o.Error}
 }
 
@@ -117,7 +117,7 @@ of them does not answer.`
 	return c
 }
 
-func printStatus(w io.Writer, s *backend.Status) error {
+func printStatus(w io.Writer, s *ringadmin.Status) error {
 	for _, line := range healthSummary(s) {
 		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err
@@ -128,13 +128,13 @@ func printStatus(w io.Writer, s *backend.Status) error {
 
 // isHealthy reports whether the ring serves through this node or is a standby, and has no problem. Operators stop the
 // next machine once it does, so no member may still be joining or copying its keys.
-func isHealthy(s *backend.Status) bool {
+func isHealthy(s *ringadmin.Status) bool {
 	serves := s.Ready() && s.Quorum && (!s.Halted || s.Standby != nil)
-	return serves && s.Change == "" && len(problem.In(s, backend.SeverityProblem)) == 0
+	return serves && s.Change == "" && len(problem.In(s, ringadmin.SeverityProblem)) == 0
 }
 
 // withKind returns the message of a diagnostic, followed by its kind unless the agent is too old to report one.
-func withKind(d backend.Diagnostic) string {
+func withKind(d ringadmin.Diagnostic) string {
 	if d.Kind == "" {
 		return d.Message
 	}
@@ -143,14 +143,14 @@ func withKind(d backend.Diagnostic) string {
 
 // healthSummary returns the first lines of status: how many more failures the ring tolerates, and its
 // problems and warnings.
-func healthSummary(s *backend.Status) (lines []string) {
+func healthSummary(s *ringadmin.Status) (lines []string) {
 	switch {
 	case s.Standby != nil:
 		lines = append(lines, standby.Describe(s.Standby)+"; it serves no keys until you promote it")
 	case s.Halted:
 		lines = append(lines, "no keys are available at the moment")
 	case s.MayFail == nil:
-	case *s.MayFail < 0 && s.Unhealthy != nil && slices.ContainsFunc(*s.Unhealthy, func(m backend.MemberCondition) bool { return m.Condition != "down" }):
+	case *s.MayFail < 0 && s.Unhealthy != nil && slices.ContainsFunc(*s.Unhealthy, func(m ringadmin.MemberCondition) bool { return m.Condition != "down" }):
 		lines = append(lines, verdict.LostKeys(s)+" are unavailable: too few members serve this node")
 	case *s.MayFail < 0 && verdict.ZonesDown(s) != "":
 		lines = append(lines, verdict.LostKeys(s)+" are unavailable: too many members are down; "+verdict.ZonesDown(s))
@@ -172,10 +172,10 @@ func healthSummary(s *backend.Status) (lines []string) {
 	if s.NotReady != "" && s.Quorum && !s.Halted {
 		lines = append(lines, "not ready: "+s.NotReady)
 	}
-	for _, d := range problem.In(s, backend.SeverityProblem) {
+	for _, d := range problem.In(s, ringadmin.SeverityProblem) {
 		lines = append(lines, "! "+withKind(d))
 	}
-	for _, d := range problem.In(s, backend.SeverityWarning) {
+	for _, d := range problem.In(s, ringadmin.SeverityWarning) {
 		lines = append(lines, "warning: "+withKind(d))
 	}
 	if len(lines) > 0 {
@@ -184,7 +184,7 @@ func healthSummary(s *backend.Status) (lines []string) {
 	return lines
 }
 
-func statusPairs(s *backend.Status) [][2]string {
+func statusPairs(s *ringadmin.Status) [][2]string {
 	members, quorum, level, copies := "", "", "", ""
 	if s.Copies > 0 {
 		copies = strconv.Itoa(s.Copies) + " of each key"
@@ -241,7 +241,7 @@ func statusPairs(s *backend.Status) [][2]string {
 }
 
 // keysText returns the number of keys on the node, and says so if it is an estimate.
-func keysText(s *backend.Status) string {
+func keysText(s *ringadmin.Status) string {
 	if s.KeysExact || s.Keys == 0 {
 		return strconv.FormatUint(s.Keys, 10)
 	}
@@ -249,7 +249,7 @@ func keysText(s *backend.Status) string {
 }
 
 // snapshotsText describes the last good snapshot of each schedule.
-func snapshotsText(s *backend.Status) string {
+func snapshotsText(s *ringadmin.Status) string {
 	if s.Snapshots == nil {
 		return ""
 	}
@@ -257,7 +257,7 @@ func snapshotsText(s *backend.Status) string {
 }
 
 // zonesText says how many members of each zone are alive.
-func zonesText(s *backend.Status) string {
+func zonesText(s *ringadmin.Status) string {
 	if s.Zones == nil {
 		return ""
 	}
@@ -269,7 +269,7 @@ func zonesText(s *backend.Status) string {
 }
 
 // diskText describes the member's disk usage and the free space.
-func diskText(s *backend.Status) string {
+func diskText(s *ringadmin.Status) string {
 	text := size(float64(s.DiskBytes))
 	if s.DiskTotal > 0 {
 		text += fmt.Sprintf("; %s of %s free", size(float64(s.DiskFree)), size(float64(s.DiskTotal)))
@@ -278,7 +278,7 @@ func diskText(s *backend.Status) string {
 }
 
 // repairText describes the progress of the member's anti-entropy repair.
-func repairText(r *backend.RepairStatus) string {
+func repairText(r *ringadmin.RepairStatus) string {
 	if r == nil {
 		return ""
 	}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -16,7 +16,7 @@ chord-plugin ring lists them. If you have dropped one, see "Remove a live member
 
 // addOtherMachines adds the problems of the other machines, if the command has picked one for a whole ring. Only a node
 // itself knows about its certificates, its configuration and its server. It reports whether all have answered, and are ready.
-func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _ error) {
+func (a *clientFlags) addOtherMachines(status *ringadmin.Status) (complete bool, _ error) {
 	if a.picked.Ring == nil {
 		return true, nil
 	}
@@ -25,7 +25,7 @@ func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _
 		return false, err
 	}
 	defer stop()
-	var others []*backend.Status
+	var others []*ringadmin.Status
 	complete = true
 	for i, m := range a.picked.Machines {
 		other, err := answers[i]()

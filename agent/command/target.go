@@ -19,6 +19,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/install"
 	"github.com/chord-plugin/chord-plugin/agent/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
@@ -184,7 +185,7 @@ func bestAnswer(answers []pendingStatus) int {
 }
 
 // A pendingStatus waits for the answer of a machine.
-type pendingStatus func() (*backend.Status, error)
+type pendingStatus func() (*ringadmin.Status, error)
 
 // askMachines asks all machines of a ring for their status at once. stop ends the requests that are still waiting.
 func (a *clientFlags) askMachines(r knownRing, timeout time.Duration) (answers []pendingStatus, stop func(), _ error) {
@@ -200,7 +201,7 @@ func (a *clientFlags) askMachines(r knownRing, timeout time.Duration) (answers [
 			stop()
 			return nil, nil, err
 		}
-		answer := sync.OnceValues(func() (*backend.Status, error) {
+		answer := sync.OnceValues(func() (*ringadmin.Status, error) {
 			defer client.Close() // always nil
 			return client.Status(ctx)
 		})

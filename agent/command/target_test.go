@@ -15,6 +15,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // An agent on the default address comes before this machine's member, but no other server does.
@@ -88,10 +89,12 @@ func TestOrderOfRings(t *testing.T) {
 }
 
 func TestCommandSkipsMachinesThatAreDown(t *testing.T) {
-	down := func() (*backend.Status, error) { return nil, backend.ErrNotReady }
-	denied := func() (*backend.Status, error) { return nil, backend.Errorf(backend.Unauthorized, "", "ACL not found") }
-	starting := func() (*backend.Status, error) { return &backend.Status{State: "starting"}, nil }
-	ready := func() (*backend.Status, error) { return &backend.Status{State: "serving"}, nil }
+	down := func() (*ringadmin.Status, error) { return nil, backend.ErrNotReady }
+	denied := func() (*ringadmin.Status, error) {
+		return nil, backend.Errorf(backend.Unauthorized, "", "ACL not found")
+	}
+	starting := func() (*ringadmin.Status, error) { return &ringadmin.Status{State: "starting"}, nil }
+	ready := func() (*ringadmin.Status, error) { return &ringadmin.Status{State: "serving"}, nil }
 
 	require.Equal(t, 3, bestAnswer([]pendingStatus{down, denied, starting, ready, ready}))
 	require.Equal(t, 1, bestAnswer([]pendingStatus{down, starting, starting}))

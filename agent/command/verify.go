@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -31,9 +31,9 @@ type verifyReport struct {
 	// Silent lists the members that did not respond, in sorted order.
 	Silent []string `json:"silent"`
 	// Found holds the first problems, up to -max.
-	Found []backend.KeyProblem `json:"found"`
+	Found []ringadmin.KeyProblem `json:"found"`
 	// Disks lists the members whose files were damaged or could not be checked.
-	Disks []backend.DiskReport `json:"disks,omitempty"`
+	Disks []ringadmin.DiskReport `json:"disks,omitempty"`
 }
 
 func newVerify(s *streams) *command {
@@ -75,7 +75,7 @@ func (a *clientFlags) verify(ctx context.Context, agent *httpapi.Client, repair 
 	switch {
 	case err != nil:
 		return err
-	case slices.ContainsFunc(v.Disks, func(d backend.DiskReport) bool { return len(d.Damaged) > 0 || d.Error != "" }):
+	case slices.ContainsFunc(v.Disks, func(d ringadmin.DiskReport) bool { return len(d.Damaged) > 0 || d.Error != "" }):
 		return errors.New("a member's files are damaged or could not be checked; run chord-plugin status for the remedy")
 	case v.Problems > 0 && repair:
 		return fmt.Errorf("%s could not be repaired", count(v.Problems, "key"))
@@ -89,10 +89,10 @@ func (a *clientFlags) verify(ctx context.Context, agent *httpapi.Client, repair 
 
 // verifyPages verifies the keys page by page, and prints problems as it finds them.
 func (a *clientFlags) verifyPages(ctx context.Context, agent *httpapi.Client, repair bool, limit int, p *progress) (*verifyReport, error) {
-	v := &verifyReport{Silent: []string{}, Found: []backend.KeyProblem{}}
+	v := &verifyReport{Silent: []string{}, Found: []ringadmin.KeyProblem{}}
 	silent := map[string]bool{}
-	for q := (backend.VerifyQuery{Repair: repair}); ; {
-		page, err := withTimeout(ctx, a, func(ctx context.Context) (*backend.VerifyPage, error) { return agent.Verify(ctx, q) })
+	for q := (ringadmin.VerifyQuery{Repair: repair}); ; {
+		page, err := withTimeout(ctx, a, func(ctx context.Context) (*ringadmin.VerifyPage, error) { return agent.Verify(ctx, q) })
 		if err != nil {
 			return v, err
 		}
@@ -136,12 +136,12 @@ func (a *clientFlags) verifyPages(ctx context.Context, agent *httpapi.Client, re
 
 // awaitDisks waits until all members have checked their files. Each request blocks for a while.
 func (a *clientFlags) awaitDisks(ctx context.Context, agent *httpapi.Client, v *verifyReport, p *progress) error {
-	q := backend.VerifyQuery{After: string(unicode.MaxRune)}
-	for slices.ContainsFunc(v.Disks, func(d backend.DiskReport) bool { return d.Running }) {
+	q := ringadmin.VerifyQuery{After: string(unicode.MaxRune)}
+	for slices.ContainsFunc(v.Disks, func(d ringadmin.DiskReport) bool { return d.Running }) {
 		if err := p.show(time.Now(), count(v.Keys, "key")+", reading the disks"); err != nil {
 			return err
 		}
-		page, err := withTimeout(ctx, a, func(ctx context.Context) (*backend.VerifyPage, error) { return agent.Verify(ctx, q) })
+		page, err := withTimeout(ctx, a, func(ctx context.Context) (*ringadmin.VerifyPage, error) { return agent.Verify(ctx, q) })
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (a *clientFlags) awaitDisks(ctx context.Context, agent *httpapi.Client, v *
 }
 
 // diskReportText describes the state of a member's files in one line.
-func diskReportText(d backend.DiskReport) string {
+func diskReportText(d ringadmin.DiskReport) string {
 	var parts []string
 	if len(d.Repaired) > 0 {
 		parts = append(parts, "repaired damage in "+quoted(d.Repaired))
@@ -211,7 +211,7 @@ func (a *clientFlags) printVerifySummary(v *verifyReport) error {
 }
 
 // problemText describes a key's problem in one line.
-func problemText(p backend.KeyProblem) string {
+func problemText(p ringadmin.KeyProblem) string {
 	var parts []string
 	if len(p.Missing) > 0 {
 		parts = append(parts, "missing on "+quoted(p.Missing))

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -35,7 +35,7 @@ for zones confirm.`
 	return c
 }
 
-func printZoneReport(w io.Writer, report *backend.ZoneReport) error {
+func printZoneReport(w io.Writer, report *ringadmin.ZoneReport) error {
 	summary := "the ring has no zones"
 	if len(report.Zones) > 0 {
 		if err := printZoneMembers(w, report.Zones); err != nil {
@@ -57,7 +57,7 @@ func printZoneReport(w io.Writer, report *backend.ZoneReport) error {
 	return err
 }
 
-func printZoneMembers(w io.Writer, zones []backend.ZoneMembers) error {
+func printZoneMembers(w io.Writer, zones []ringadmin.ZoneMembers) error {
 	rows := [][]string{{"ZONE", "MEMBERS"}}
 	for _, z := range zones {
 		rows = append(rows, []string{z.Name, strings.Join(z.Members, ", ")})
@@ -73,8 +73,8 @@ type zonesConfirmCommand struct {
 
 // zonesConfirmedJSON is the -json output of zones confirm.
 type zonesConfirmedJSON struct {
-	Epoch  uint64              `json:"epoch"`
-	Change *backend.ZoneChange `json:"change"`
+	Epoch  uint64                `json:"epoch"`
+	Change *ringadmin.ZoneChange `json:"change"`
 }
 
 func newZonesConfirm(s *streams) *command {
@@ -141,7 +141,7 @@ func (z *zonesConfirmCommand) run(ctx context.Context, agent *httpapi.Client, ar
 }
 
 // show prints the consequences of a change.
-func (z *zonesConfirmCommand) show(change *backend.ZoneChange) error {
+func (z *zonesConfirmCommand) show(change *ringadmin.ZoneChange) error {
 	if _, err := fmt.Fprintf(z.stderr, "Change %s lowers the copies of each key from %d to %d, and results in these zones:\n", change.ID, change.CopiesBefore, change.CopiesAfter); err != nil {
 		return err
 	}
@@ -150,9 +150,9 @@ func (z *zonesConfirmCommand) show(change *backend.ZoneChange) error {
 
 // wait displays the progress of a change that started in an epoch until it completes, and returns the
 // resulting epoch.
-func (z *zonesConfirmCommand) wait(ctx context.Context, agent *httpapi.Client, change *backend.ZoneChange, started uint64) (uint64, error) {
+func (z *zonesConfirmCommand) wait(ctx context.Context, agent *httpapi.Client, change *ringadmin.ZoneChange, started uint64) (uint64, error) {
 	p := z.progress()
-	after, err := z.pollRing(ctx, agent, time.Now(), func(ring *backend.Ring) (bool, error) {
+	after, err := z.pollRing(ctx, agent, time.Now(), func(ring *ringadmin.Ring) (bool, error) {
 		if !ring.Joint && ring.Epoch >= started {
 			return true, nil
 		}
@@ -168,7 +168,7 @@ func (z *zonesConfirmCommand) wait(ctx context.Context, agent *httpapi.Client, c
 	if err != nil {
 		return 0, err
 	}
-	if !slices.EqualFunc(report.Zones, change.Zones, backend.ZoneMembers.Equal) {
+	if !slices.EqualFunc(report.Zones, change.Zones, ringadmin.ZoneMembers.Equal) {
 		return 0, fmt.Errorf("the ring has other zones in epoch %d: the change was rolled back, or another one followed it; check chord-plugin zones", after.Epoch)
 	}
 	return after.Epoch, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
@@ -36,7 +37,7 @@ func (t *Tx) grows(key string, size int) bool {
 
 // lacksRoom reports whether full disks may leave a key without a quorum that takes new data.
 func lacksRoom(ctx context.Context, b backend.Backend) (bool, error) {
-	admin, ok := b.(backend.Admin)
+	admin, ok := b.(ringadmin.Admin)
 	if !ok {
 		return false, nil
 	}

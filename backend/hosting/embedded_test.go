@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 )
 
@@ -85,7 +86,7 @@ func TestEmbeddedNodeIsInAnotherRing(t *testing.T) {
 
 func TestEmbeddedNodeStaysOutAfterLeave(t *testing.T) {
 	first, ctx := openOnDisk(t, t.TempDir()+"/data")
-	status, err := first.supervisor.Latest().(backend.Admin).Status(ctx)
+	status, err := first.supervisor.Latest().(ringadmin.Admin).Status(ctx)
 	require.NoError(t, err)
 	s, err := Open(map[string]string{
 		"mode": "embedded", "name": "second", "data_dir": t.TempDir() + "/data", "seeds": status.GossipAddr,
@@ -95,11 +96,11 @@ func TestEmbeddedNodeStaysOutAfterLeave(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	node := s.supervisor.Latest()
 	require.Eventually(t, func() bool {
-		ring, err := node.(backend.Admin).Ring(ctx)
+		ring, err := node.(ringadmin.Admin).Ring(ctx)
 		return err == nil && len(ring.Members) == 2 && !ring.Joint
 	}, time.Minute, 20*time.Millisecond)
 
-	require.NoError(t, node.(backend.Admin).Leave(ctx))
+	require.NoError(t, node.(ringadmin.Admin).Leave(ctx))
 	<-node.(supervisor.Process).Done()
 	_, err = s.Get(ctx, "k")
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
@@ -51,9 +52,9 @@ type mortal chan struct{}
 
 func newMortal() mortal { return make(mortal) }
 
-func (m mortal) Done() <-chan struct{}                         { return m }
-func (mortal) Err() error                                      { return nil }
-func (mortal) Status(context.Context) (*backend.Status, error) { return &backend.Status{}, nil }
+func (m mortal) Done() <-chan struct{}                           { return m }
+func (mortal) Err() error                                        { return nil }
+func (mortal) Status(context.Context) (*ringadmin.Status, error) { return &ringadmin.Status{}, nil }
 
 // neverStarts is a supervisor.Config.Start that waits until the store is closed.
 func neverStarts(ctx context.Context) (supervisor.Process, error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
@@ -110,11 +111,11 @@ type slowStatus struct {
 // Close leaves the store open, as the ring of a plugin that dies stays available.
 func (s *slowStatus) Close() error { return nil }
 
-func (s *slowStatus) Status(ctx context.Context) (*backend.Status, error) {
+func (s *slowStatus) Status(ctx context.Context) (*ringadmin.Status, error) {
 	s.asked.Add(1)
 	select {
 	case <-s.let:
-		return &backend.Status{RingID: "r"}, nil
+		return &ringadmin.Status{RingID: "r"}, nil
 	case <-ctx.Done():
 		return nil, backend.Errorf(backend.NoQuorum, "", "%w", ctx.Err())
 	}
@@ -261,23 +262,23 @@ func TestEveryOperationEnds(t *testing.T) {
 // addressed is a backend that reports its own addresses and those of its ring's members.
 type addressed struct {
 	*memory.Store
-	backend.Admin
+	ringadmin.Admin
 	mesh, gossip string
 	members      []string
 }
 
-func (a addressed) Status(context.Context) (*backend.Status, error) {
-	return &backend.Status{MeshAddr: a.mesh, GossipAddr: a.gossip}, nil
+func (a addressed) Status(context.Context) (*ringadmin.Status, error) {
+	return &ringadmin.Status{MeshAddr: a.mesh, GossipAddr: a.gossip}, nil
 }
 
-func (a addressed) Ring(ctx context.Context) (*backend.Ring, error) {
+func (a addressed) Ring(ctx context.Context) (*ringadmin.Ring, error) {
 	if a.members == nil {
 		<-ctx.Done()
 		return nil, backend.Errorf(backend.NotReady, "", "this node does not serve yet: %w", ctx.Err())
 	}
-	r := &backend.Ring{}
+	r := &ringadmin.Ring{}
 	for i, addr := range a.members {
-		r.Members = append(r.Members, backend.RingMember{Name: fmt.Sprint("m", i), Addr: addr})
+		r.Members = append(r.Members, ringadmin.RingMember{Name: fmt.Sprint("m", i), Addr: addr})
 	}
 	return r, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // A host can use only its own node. If that node refuses writes but renews sessions, nothing else ends the term.
@@ -72,7 +73,7 @@ func (s *Store) yield(t *term, cause error) {
 // standsOut reports whether a node's status confirms that it is worse off than some others. Overload looks local at
 // every node at once. A storage without a status is taken at its word.
 func standsOut(ctx context.Context, b backend.Backend) bool {
-	admin, ok := b.(backend.Admin)
+	admin, ok := b.(ringadmin.Admin)
 	if !ok {
 		return true
 	}
@@ -80,12 +81,12 @@ func standsOut(ctx context.Context, b backend.Backend) bool {
 	if err != nil {
 		return false
 	}
-	var unhealthy []backend.MemberCondition
+	var unhealthy []ringadmin.MemberCondition
 	if status.Unhealthy != nil {
-		isFull := func(m backend.MemberCondition) bool { return m.Condition == "full" } // It writes to the other members.
+		isFull := func(m ringadmin.MemberCondition) bool { return m.Condition == "full" } // It writes to the other members.
 		unhealthy = slices.DeleteFunc(slices.Clone(*status.Unhealthy), isFull)
 	}
-	named := slices.ContainsFunc(unhealthy, func(m backend.MemberCondition) bool { return m.Name == status.Name })
+	named := slices.ContainsFunc(unhealthy, func(m ringadmin.MemberCondition) bool { return m.Name == status.Name })
 	return (named || status.State != "serving") && len(unhealthy) < status.Members
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -32,20 +33,22 @@ func (b *refusing) Put(ctx context.Context, key string, value []byte, opts backe
 // reporting is such a node, named a, in a ring of three with some slow members.
 type reporting struct {
 	*refusing
-	backend.Admin
+	ringadmin.Admin
 	slow []string
 }
 
-func (b reporting) Status(context.Context) (*backend.Status, error) {
-	var unhealthy []backend.MemberCondition
+func (b reporting) Status(context.Context) (*ringadmin.Status, error) {
+	var unhealthy []ringadmin.MemberCondition
 	for _, name := range b.slow {
 		name, condition, _ := strings.Cut(name, ":")
-		unhealthy = append(unhealthy, backend.MemberCondition{Name: name, Condition: cmp.Or(condition, "slow")})
+		unhealthy = append(unhealthy, ringadmin.MemberCondition{Name: name, Condition: cmp.Or(condition, "slow")})
 	}
-	return &backend.Status{Name: "a", State: "serving", Members: 3, Alive: 3, Unhealthy: &unhealthy}, nil
+	return &ringadmin.Status{Name: "a", State: "serving", Members: 3, Alive: 3, Unhealthy: &unhealthy}, nil
 }
 
-func (reporting) Ring(context.Context) (*backend.Ring, error) { return &backend.Ring{Replicas: 5}, nil }
+func (reporting) Ring(context.Context) (*ringadmin.Ring, error) {
+	return &ringadmin.Ring{Replicas: 5}, nil
+}
 
 func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 	notReady := &backend.Error{Code: backend.NotReady}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 const (
@@ -33,7 +34,7 @@ func TestSecretInStanza(t *testing.T) {
 		require.NoError(t, member.Put(ctx, "k", []byte("v"), false))
 		b, err := member.supervisor.Await(ctx, "", nil)
 		require.NoError(t, err)
-		status, err := b.(backend.Admin).Status(ctx)
+		status, err := b.(ringadmin.Admin).Status(ctx)
 		require.NoError(t, err)
 		require.Contains(t, fmt.Sprint(status.Warnings), "a rotation is unfinished")
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // deployment is the Deployment of examples/service, in a namespace of its own.
@@ -82,7 +82,7 @@ func (d deployment) settle(n int) (names []string) {
 		if err != nil {
 			return err
 		}
-		var ring backend.Ring
+		var ring ringadmin.Ring
 		require.NoError(d.t, json.Unmarshal([]byte(out), &ring))
 		if ring.Joint || len(ring.Members) != n {
 			return fmt.Errorf("the ring is %+v", ring)

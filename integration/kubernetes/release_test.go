@@ -20,7 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // release is a ring named chord in a namespace of its own.
@@ -174,9 +174,9 @@ func (r *release) awaitPods(n int) {
 func (r *release) settle(n int) map[string]string {
 	r.t.Helper()
 	r.awaitPods(n)
-	var ring backend.Ring
+	var ring ringadmin.Ring
 	await(r.t, fmt.Sprint(n, " members"), func(context.Context) error {
-		ring = backend.Ring{}
+		ring = ringadmin.Ring{}
 		if r.api("GET", "/v1/ring", "", &ring); ring.Joint || len(ring.Members) != n {
 			return fmt.Errorf("the ring is %+v", ring)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
@@ -32,7 +33,7 @@ const (
 type ChainRing interface {
 	backend.ChangeFeed
 	ReadIncrement(ctx context.Context, since increment.Mark) (*increment.Increment, error)
-	Health() *backend.Status
+	Health() *ringadmin.Status
 }
 
 // Chain saves one increment per interval, together with the chains of the ring's other nodes.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -21,7 +21,7 @@ func overdueAfter(interval time.Duration) time.Duration {
 	return overdueSteps*interval + incrementGrace
 }
 
-func savesIncrements(s backend.SnapshotSchedule) bool { return s.IncrementSeconds > 0 }
+func savesIncrements(s ringadmin.SnapshotSchedule) bool { return s.IncrementSeconds > 0 }
 
 // SetIncrementError sets what this node's entry says about its last attempt to save an increment.
 func (r *Registry) SetIncrementError(err error) {
@@ -44,13 +44,13 @@ func (r *Registry) refreshHead(ctx context.Context) {
 }
 
 // Increments describes the chain as last read. It returns nil if no node saves increments, and does not block.
-func (r *Registry) Increments() *backend.IncrementStatus {
+func (r *Registry) Increments() *ringadmin.IncrementStatus {
 	all, h := r.Schedules(), r.head.Load()
 	i := slices.IndexFunc(all, savesIncrements)
 	if i < 0 || h == nil {
 		return nil
 	}
-	status := &backend.IncrementStatus{IntervalSeconds: all[i].IncrementSeconds, Oldest: h.Oldest.UTC(), Through: h.Through.UTC()}
+	status := &ringadmin.IncrementStatus{IntervalSeconds: all[i].IncrementSeconds, Oldest: h.Oldest.UTC(), Through: h.Through.UTC()}
 	safe := slices.MaxFunc([]time.Time{h.Through, all[0].Last.Time, all[i].FoundEmpty}, time.Time.Compare)
 	if safe.IsZero() {
 		safe = all[i].Since
@@ -60,7 +60,7 @@ func (r *Registry) Increments() *backend.IncrementStatus {
 	// A chain that has never begun is no problem, or it would stop the rollout of the setting.
 	status.Overdue = !h.Through.IsZero() && unsaved > overdueAfter(seconds(status.IntervalSeconds))
 
-	failing := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return s.IncrementError != "" })
+	failing := slices.IndexFunc(all, func(s ringadmin.SnapshotSchedule) bool { return s.IncrementError != "" })
 	switch {
 	case !all[i].FoundEmpty.IsZero():
 	case h.Broken != "":
@@ -74,7 +74,7 @@ func (r *Registry) Increments() *backend.IncrementStatus {
 func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
 
 // DiagnoseIncrements returns a problem or a warning if the result of Registry.Increments calls for one.
-func DiagnoseIncrements(s *backend.IncrementStatus) []problem.Problem {
+func DiagnoseIncrements(s *ringadmin.IncrementStatus) []problem.Problem {
 	if s == nil || !s.Overdue && s.Error == "" {
 		return nil
 	}
@@ -89,7 +89,7 @@ func DiagnoseIncrements(s *backend.IncrementStatus) []problem.Problem {
 }
 
 // SummarizeIncrements says what can be restored, according to the result of Registry.Increments.
-func SummarizeIncrements(s *backend.IncrementStatus) string {
+func SummarizeIncrements(s *ringadmin.IncrementStatus) string {
 	if s == nil {
 		return ""
 	}

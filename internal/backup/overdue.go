@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -15,7 +15,7 @@ import (
 const overdueGrace = 5 * time.Second
 
 // group is the entries that share a schedule: all nodes, or one command.
-type group []*backend.SnapshotSchedule
+type group []*ringadmin.SnapshotSchedule
 
 // groupsOf returns the groups. Within each, the entries keep their order.
 func groupsOf(all schedules) (groups []group) {
@@ -61,7 +61,7 @@ func markStandby(all schedules) {
 
 // Diagnose returns a problem for each overdue schedule in the result of Registry.Schedules, and a warning for
 // each failure that has not made one overdue.
-func Diagnose(all []backend.SnapshotSchedule) (found []problem.Problem) {
+func Diagnose(all []ringadmin.SnapshotSchedule) (found []problem.Problem) {
 	for _, g := range groupsOf(all) {
 		var names []string
 		var failing group
@@ -97,7 +97,7 @@ func (g group) subject() string {
 }
 
 // Summarize describes the last good snapshot of each schedule in the result of Registry.Schedules.
-func Summarize(all []backend.SnapshotSchedule) (lines []string) {
+func Summarize(all []ringadmin.SnapshotSchedule) (lines []string) {
 	for _, g := range groupsOf(all) {
 		line := g.summary()
 		if file := g[0].Last.File; file != "" {
@@ -115,7 +115,7 @@ func Summarize(all []backend.SnapshotSchedule) (lines []string) {
 }
 
 func (g group) waitsForKeys() bool {
-	failed := slices.ContainsFunc(g, func(s *backend.SnapshotSchedule) bool { return s.Error != "" })
+	failed := slices.ContainsFunc(g, func(s *ringadmin.SnapshotSchedule) bool { return s.Error != "" })
 	return !g[0].FoundEmpty.IsZero() && !g[0].Overdue && !failed
 }
 
@@ -128,7 +128,7 @@ func (g group) summary() string {
 	return fmt.Sprintf("%s, last saved %s by %s", every, formatTime(s.Last.Time), author(s))
 }
 
-func author(s *backend.SnapshotSchedule) string {
+func author(s *ringadmin.SnapshotSchedule) string {
 	if s.Command {
 		return "the command on " + s.Name
 	}
@@ -136,7 +136,7 @@ func author(s *backend.SnapshotSchedule) string {
 }
 
 // DiagnoseTargets is Diagnose for a standby ring, in which nothing is due.
-func DiagnoseTargets(all []backend.SnapshotSchedule) []problem.Problem {
+func DiagnoseTargets(all []ringadmin.SnapshotSchedule) []problem.Problem {
 	all = slices.Clone(all)
 	for i := range all {
 		all[i].Overdue = false

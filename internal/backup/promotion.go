@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // The promotion of a standby leaves a mark among the files of the ring that it replaces. That ring looks for marks when a
@@ -155,7 +155,7 @@ func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState) 
 
 // checkPromotion looks for a mark if that is due, and records it in the ring. After the node has been away, it must succeed
 // before the chain moves, because the ring would then only have a rival.
-func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status) error {
+func (c *Chain) checkPromotion(ctx context.Context, h head, self *ringadmin.Status) error {
 	wasAway := time.Since(c.succeeded) > 2*c.Interval+awaySlack
 	isWatching := h.Base == "" || h.Writer == c.Node // A chain that has ended has no writer.
 	isDue := wasAway || isWatching && time.Since(c.looked) > Heartbeat

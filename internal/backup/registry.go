@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
@@ -25,7 +26,7 @@ const (
 	maxSwaps = 5
 )
 
-type schedules = []backend.SnapshotSchedule
+type schedules = []ringadmin.SnapshotSchedule
 
 // Registry is one node's access to the ring's list of who saves snapshots, and with what result. An entry
 // outlives its node or command, so that the others notice when the snapshots stop.
@@ -35,7 +36,7 @@ type Registry struct {
 	Node string
 
 	// own is this node's entry, or nil if it has no schedule. seen is the list as last read.
-	own  atomic.Pointer[backend.SnapshotSchedule]
+	own  atomic.Pointer[ringadmin.SnapshotSchedule]
 	seen atomic.Pointer[schedules]
 	// incrementError is a string for own, and head the end of the chain as last read.
 	incrementError atomic.Value
@@ -45,7 +46,7 @@ type Registry struct {
 }
 
 // SetOwn sets the entry that Run and Update publish for this node. Without one, they remove the node's entry.
-func (r *Registry) SetOwn(own backend.SnapshotSchedule) { r.own.Store(&own) }
+func (r *Registry) SetOwn(own ringadmin.SnapshotSchedule) { r.own.Store(&own) }
 
 // Run keeps this node's entry and its copy of the list current until ctx is canceled.
 func (r *Registry) Run(ctx context.Context) {
@@ -68,10 +69,10 @@ func (r *Registry) Run(ctx context.Context) {
 }
 
 // Update publishes this node's entry, and removes those for which drop, if it is not nil, returns true.
-func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedule) bool) error {
+func (r *Registry) Update(ctx context.Context, drop func(ringadmin.SnapshotSchedule) bool) error {
 	return r.change(ctx, func(all schedules) (schedules, error) {
 		own := r.own.Load()
-		all = slices.DeleteFunc(all, func(s backend.SnapshotSchedule) bool {
+		all = slices.DeleteFunc(all, func(s ringadmin.SnapshotSchedule) bool {
 			if !s.Command && s.Name == r.Node {
 				return own == nil
 			}
@@ -87,7 +88,7 @@ func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedul
 }
 
 // Report adds or updates the entry of a command.
-func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error {
+func (r *Registry) Report(ctx context.Context, s ringadmin.SnapshotSchedule) error {
 	if !s.Last.Time.IsZero() && s.Last.Time.Unix() < 0 { // JSON cannot encode every such time in UTC
 		return backend.Errorf(backend.Invalid, "", "last.time is before 1970; omit it if nothing was saved")
 	}
@@ -116,7 +117,7 @@ func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error
 // Forget removes the entries with a name and, unless it is empty, a target.
 func (r *Registry) Forget(ctx context.Context, name, target string) error {
 	return r.change(ctx, func(all schedules) (schedules, error) {
-		rest := slices.DeleteFunc(all, func(s backend.SnapshotSchedule) bool {
+		rest := slices.DeleteFunc(all, func(s ringadmin.SnapshotSchedule) bool {
 			return s.Name == clip(name) && (target == "" || s.Target == clip(target))
 		})
 		if len(rest) == len(all) {
@@ -130,7 +131,7 @@ func clip(text string) string { return fmt.Sprintf("%.*s", maxText, printable.Li
 
 // merge adds or replaces an entry, but keeps what a restart has made its author forget. It returns false if
 // the list is full.
-func merge(all schedules, s backend.SnapshotSchedule) (schedules, bool) {
+func merge(all schedules, s ringadmin.SnapshotSchedule) (schedules, bool) {
 	s.Name, s.Target, s.Error, s.Last.File = clip(s.Name), clip(s.Target), clip(s.Error), clip(s.Last.File)
 	s.Since, s.Last.Time, s.FoundEmpty = time.Now().UTC(), s.Last.Time.UTC(), s.FoundEmpty.UTC()
 	s.Overdue, s.Standby = false, false
@@ -191,7 +192,7 @@ func (r *Registry) tryChange(ctx context.Context, edit func(schedules) (schedule
 // withUnlisted adds what only the state of the nodes' schedule has: when the ring was found empty, and the latest
 // snapshot if no entry has it, as when an older version has saved it.
 func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
-	node := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command })
+	node := slices.IndexFunc(all, func(s ringadmin.SnapshotSchedule) bool { return !s.Command })
 	if node < 0 {
 		return all
 	}
@@ -200,7 +201,7 @@ func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
 		return all
 	}
 	// A node reports its snapshot here before it updates that state.
-	savedSince := slices.ContainsFunc(all, func(s backend.SnapshotSchedule) bool {
+	savedSince := slices.ContainsFunc(all, func(s ringadmin.SnapshotSchedule) bool {
 		return !s.Command && s.Last.Time.After(shared.FoundEmpty)
 	})
 	for i := range all {
@@ -211,24 +212,24 @@ func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
 	if shared.Saved.IsZero() {
 		return all
 	}
-	i := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command && s.Name == shared.SavedBy })
+	i := slices.IndexFunc(all, func(s ringadmin.SnapshotSchedule) bool { return !s.Command && s.Name == shared.SavedBy })
 	if i < 0 {
-		i, all = len(all), append(all, backend.SnapshotSchedule{Name: shared.SavedBy, IntervalSeconds: all[node].IntervalSeconds, Since: all[node].Since})
+		i, all = len(all), append(all, ringadmin.SnapshotSchedule{Name: shared.SavedBy, IntervalSeconds: all[node].IntervalSeconds, Since: all[node].Since})
 	}
 	if shared.Saved.After(all[i].Last.Time) {
-		all[i].Last = backend.SavedSnapshot{Time: shared.Saved}
+		all[i].Last = ringadmin.SavedSnapshot{Time: shared.Saved}
 	}
 	return all
 }
 
 // Schedules returns the list as last read, with the newest snapshot first. It does not block.
-func (r *Registry) Schedules() []backend.SnapshotSchedule {
+func (r *Registry) Schedules() []ringadmin.SnapshotSchedule {
 	seen := r.seen.Load()
 	if seen == nil {
 		return nil
 	}
 	all := slices.Clone(*seen)
-	slices.SortStableFunc(all, func(a, b backend.SnapshotSchedule) int { return b.Last.Time.Compare(a.Last.Time) })
+	slices.SortStableFunc(all, func(a, b ringadmin.SnapshotSchedule) int { return b.Last.Time.Compare(a.Last.Time) })
 	markOverdue(all, time.Now())
 	markStandby(all)
 	return all

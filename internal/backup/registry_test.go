@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-func hourly(name string, saved time.Time, failure string) backend.SnapshotSchedule {
-	return backend.SnapshotSchedule{Name: name, Target: "/backups", IntervalSeconds: 3600, Last: backend.SavedSnapshot{Time: saved}, Error: failure}
+func hourly(name string, saved time.Time, failure string) ringadmin.SnapshotSchedule {
+	return ringadmin.SnapshotSchedule{Name: name, Target: "/backups", IntervalSeconds: 3600, Last: ringadmin.SavedSnapshot{Time: saved}, Error: failure}
 }
 
 // observer is a node without a schedule.
@@ -25,7 +25,7 @@ type observer struct {
 }
 
 // publish acts like a node that has just started.
-func (o observer) publish(s backend.SnapshotSchedule) {
+func (o observer) publish(s ringadmin.SnapshotSchedule) {
 	r := &Registry{Jobs: o.Jobs, Node: s.Name}
 	r.SetOwn(s)
 	require.NoError(o.t, r.Update(o.t.Context(), nil))
@@ -36,8 +36,8 @@ func (o observer) expect(d time.Duration, wantProblem, wantWarning string) {
 	o.t.Helper()
 	<-time.After(d)
 	all := Diagnose(o.Schedules())
-	require.Regexp(o.t, "^"+wantProblem+"$", strings.Join(problem.Messages(all, backend.SeverityProblem), "\n"))
-	require.Regexp(o.t, "^"+wantWarning+"$", strings.Join(problem.Messages(all, backend.SeverityWarning), "\n"))
+	require.Regexp(o.t, "^"+wantProblem+"$", strings.Join(problem.Messages(all, ringadmin.SeverityProblem), "\n"))
+	require.Regexp(o.t, "^"+wantWarning+"$", strings.Join(problem.Messages(all, ringadmin.SeverityWarning), "\n"))
 }
 
 // listing is a bucket with one file. It records the prefix of the last listing.
@@ -68,7 +68,7 @@ func TestLostLast(t *testing.T) {
 		{long, long + "file", "", false},
 	} {
 		r := &Registry{Jobs: &LocalJobs{}, Node: "a"}
-		r.SetOwn(backend.SnapshotSchedule{Name: r.Node, Last: backend.SavedSnapshot{File: test.last}})
+		r.SetOwn(ringadmin.SnapshotSchedule{Name: r.Node, Last: ringadmin.SavedSnapshot{File: test.last}})
 		store := &listing{folder: test.folder, file: "file"}
 		lost, err := r.LostLast(t.Context(), store)
 		require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestRegistry(t *testing.T) {
 			s := hourly("a", time.Now(), "")
 			s.Last.File = "/backups/file"
 			o.publish(s)
-			s.Target, s.Last = "/new", backend.SavedSnapshot{}
+			s.Target, s.Last = "/new", ringadmin.SavedSnapshot{}
 			o.publish(s)
 			o.expect(time.Minute, "", "")
 			require.Empty(t, o.Schedules()[0].Last.File)

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
@@ -51,7 +51,7 @@ type Series struct {
 
 // Saved describes a snapshot that a Series has saved.
 type Saved struct {
-	backend.SavedSnapshot
+	ringadmin.SavedSnapshot
 	Info *snapfile.Info
 	// Warning is set if old files could not be deleted, never will be, or are missing.
 	Warning error

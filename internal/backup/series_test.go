@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
@@ -34,9 +35,9 @@ type cutOf int
 
 func (cutOf) At() time.Time { return time.Now() }
 
-func (c cutOf) Each(_ string, _ bool, take func(*backend.InstantEntry) error) error {
+func (c cutOf) Each(_ string, _ bool, take func(*ringadmin.InstantEntry) error) error {
 	for i := range int(c) {
-		e := &backend.InstantEntry{}
+		e := &ringadmin.InstantEntry{}
 		e.Key = fmt.Sprintf("%04d", i)
 		if err := take(e); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
@@ -27,8 +28,8 @@ func IsClosed(err error) bool {
 
 // Node is a node in this process.
 type Node interface {
-	backend.Instant
-	Status(ctx context.Context) (*backend.Status, error)
+	ringadmin.Instant
+	Status(ctx context.Context) (*ringadmin.Status, error)
 }
 
 // SourceOf returns a source of snapshots of a node's ring.
@@ -45,14 +46,14 @@ func SourceOf(n Node) Source {
 		// If use hangs on its target, the writer must still release the node's store.
 		defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
 		writing.Go(func() {
-			w.CloseWithError(n.ReadInstant(ctx, func(at backend.Instance) error { return write(w, at, status) }))
+			w.CloseWithError(n.ReadInstant(ctx, func(at ringadmin.Instance) error { return write(w, at, status) }))
 		})
 		return use(ctx, r)
 	}
 }
 
 // write writes the keys, tokens, policies and roles of a cut.
-func write(w io.Writer, at backend.Instance, status *backend.Status) error {
+func write(w io.Writer, at ringadmin.Instance, status *ringadmin.Status) error {
 	withRecords, ok := at.(interface {
 		Records() (*backend.ListResult, error)
 	})

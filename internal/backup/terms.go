@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -46,28 +46,28 @@ func mayBeSameTarget(a, b string) bool {
 	return strings.EqualFold(strings.TrimSuffix(clip(a), "/"), strings.TrimSuffix(clip(b), "/"))
 }
 
-func hasTerms(s backend.SnapshotSchedule) bool { return !s.Command && s.Keep > 0 }
+func hasTerms(s ringadmin.SnapshotSchedule) bool { return !s.Command && s.Keep > 0 }
 
 // AsksForMore reports whether the entry of a node extends the terms of another. Such an entry must outlast an outage.
-func AsksForMore(s, than backend.SnapshotSchedule) bool {
+func AsksForMore(s, than ringadmin.SnapshotSchedule) bool {
 	isNew := func(key string) bool { return !slices.Contains(strings.Fields(than.Recipients), key) }
 	return s.Keep > than.Keep || s.KeepDays > than.KeepDays || slices.ContainsFunc(strings.Fields(s.Recipients), isNew)
 }
 
 // DiagnoseTerms returns a warning for each of the terms on which the nodes in the result of Registry.Schedules differ.
-func DiagnoseTerms(all []backend.SnapshotSchedule) (found []problem.Problem) {
-	nodes := slices.DeleteFunc(slices.Clone(all), func(s backend.SnapshotSchedule) bool { return !hasTerms(s) })
-	slices.SortFunc(nodes, func(a, b backend.SnapshotSchedule) int { return strings.Compare(a.Name, b.Name) })
-	check := func(setting, effect string, value func(backend.SnapshotSchedule) string) {
-		i := slices.IndexFunc(nodes, func(s backend.SnapshotSchedule) bool { return value(s) != value(nodes[0]) })
+func DiagnoseTerms(all []ringadmin.SnapshotSchedule) (found []problem.Problem) {
+	nodes := slices.DeleteFunc(slices.Clone(all), func(s ringadmin.SnapshotSchedule) bool { return !hasTerms(s) })
+	slices.SortFunc(nodes, func(a, b ringadmin.SnapshotSchedule) int { return strings.Compare(a.Name, b.Name) })
+	check := func(setting, effect string, value func(ringadmin.SnapshotSchedule) string) {
+		i := slices.IndexFunc(nodes, func(s ringadmin.SnapshotSchedule) bool { return value(s) != value(nodes[0]) })
 		if i >= 0 {
 			found = append(found, problem.SnapshotSettingsDiffer.About(setting, "%s is %s at %s, but %s at %s. %s",
 				setting, value(nodes[0]), nodes[0].Name, value(nodes[i]), nodes[i].Name, effect))
 		}
 	}
 	const keepsMost = "Nodes that share a target keep the most that any of them asks for. Give all the same value"
-	check("snapshot_keep", keepsMost, func(s backend.SnapshotSchedule) string { return fmt.Sprint(s.Keep) })
-	check("snapshot_keep_days", keepsMost, func(s backend.SnapshotSchedule) string { return fmt.Sprint(s.KeepDays) })
+	check("snapshot_keep", keepsMost, func(s ringadmin.SnapshotSchedule) string { return fmt.Sprint(s.Keep) })
+	check("snapshot_keep_days", keepsMost, func(s ringadmin.SnapshotSchedule) string { return fmt.Sprint(s.KeepDays) })
 	check("snapshot_recipients", "The ring encrypts to the keys of all nodes, unless only some are post-quantum. Give all the same keys", abbreviateKeys)
 	return found
 }
@@ -75,7 +75,7 @@ func DiagnoseTerms(all []backend.SnapshotSchedule) (found []problem.Problem) {
 // keyEnding is how many characters tell two public keys apart in a message.
 const keyEnding = 8
 
-func abbreviateKeys(s backend.SnapshotSchedule) string {
+func abbreviateKeys(s ringadmin.SnapshotSchedule) string {
 	var endings []string
 	for key := range strings.FieldsSeq(s.Recipients) {
 		endings = append(endings, "age1..."+key[max(0, len(key)-keyEnding):])

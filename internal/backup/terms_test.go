@@ -6,7 +6,7 @@ import (
 	"filippo.io/age"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -14,9 +14,9 @@ func TestTermsMeetThoseOfAllNodes(t *testing.T) {
 	own, _ := newKeys(t)
 	other, _ := newKeys(t)
 	o := observer{&Registry{Jobs: &LocalJobs{}, Node: "observer"}, t}
-	a := backend.SnapshotSchedule{Name: "a", Keep: 24, KeepDays: 31, Recipients: own.String()}
-	b := backend.SnapshotSchedule{Name: "b", Keep: 168, Recipients: other.String()}
-	for _, s := range []backend.SnapshotSchedule{a, b, {Name: "of 0.6.0"}} {
+	a := ringadmin.SnapshotSchedule{Name: "a", Keep: 24, KeepDays: 31, Recipients: own.String()}
+	b := ringadmin.SnapshotSchedule{Name: "b", Keep: 168, Recipients: other.String()}
+	for _, s := range []ringadmin.SnapshotSchedule{a, b, {Name: "of 0.6.0"}} {
 		o.publish(s)
 	}
 	terms, err := o.Terms(t.Context(), Terms{Keep: 3})
@@ -30,12 +30,12 @@ func TestTermsMeetThoseOfAllNodes(t *testing.T) {
 	require.True(t, AsksForMore(a, b) && AsksForMore(b, a))
 	require.False(t, AsksForMore(a, a))
 
-	warnings := problem.Messages(DiagnoseTerms(o.Schedules()), backend.SeverityWarning)
+	warnings := problem.Messages(DiagnoseTerms(o.Schedules()), ringadmin.SeverityWarning)
 	require.Len(t, warnings, 3)
 	require.Contains(t, warnings[0], "snapshot_keep is 24 at a, but 168 at b")
-	require.Empty(t, DiagnoseTerms([]backend.SnapshotSchedule{a, {Name: "of 0.6.0"}}))
+	require.Empty(t, DiagnoseTerms([]ringadmin.SnapshotSchedule{a, {Name: "of 0.6.0"}}))
 
-	err = o.Report(t.Context(), backend.SnapshotSchedule{Name: "command", Recipients: other.String()})
+	err = o.Report(t.Context(), ringadmin.SnapshotSchedule{Name: "command", Recipients: other.String()})
 	require.ErrorContains(t, err, "only nodes share their settings")
 }
 

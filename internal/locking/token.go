@@ -6,9 +6,18 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-var _ backend.TokenRenewer = (*lock)(nil)
+// A TokenRenewer is a Lock that can get a greater fencing token without being released. A holder that then calls
+// backend.Fencer.Fence knows that its earlier writes have taken effect or never will. The locks of rings, plugins and
+// HTTP clients implement it.
+type TokenRenewer interface {
+	// RenewToken returns once Token has grown. Others see that as a new acquisition by the same session. It fails
+	// with Invalid unless the lock has a session of its own. After UnknownOutcome, call it again.
+	RenewToken(ctx context.Context) error
+}
 
-// RenewToken implements backend.TokenRenewer. It releases and acquires the key in one transaction.
+var _ TokenRenewer = (*lock)(nil)
+
+// RenewToken implements TokenRenewer. It releases and acquires the key in one transaction.
 func (l *lock) RenewToken(ctx context.Context) error {
 	if !l.own {
 		return backend.Errorf(backend.Invalid, l.key, "only a lock with a session of its own can renew its token")

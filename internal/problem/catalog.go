@@ -1,12 +1,12 @@
 package problem
 
-import "github.com/chord-plugin/chord-plugin/backend"
+import "github.com/chord-plugin/chord-plugin/backend/ringadmin"
 
 // A problem triggers an alert, so it must be something that no operator would leave as it is. Whatever an operator may
 // have chosen, such as running in only two zones, is a warning.
 const (
-	problem = backend.SeverityProblem
-	warning = backend.SeverityWarning
+	problem = ringadmin.SeverityProblem
+	warning = ringadmin.SeverityWarning
 )
 
 // Catalog lists all kinds, in the order of this file.

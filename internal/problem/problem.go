@@ -10,14 +10,14 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // A Kind is an entry of the catalog.
 type Kind struct {
 	// Name is a stable interface: alerts, silences and scripts depend on it.
 	Name string
-	// Severity is backend.SeverityProblem or backend.SeverityWarning.
+	// Severity is ringadmin.SeverityProblem or ringadmin.SeverityWarning.
 	Severity string
 	// Meaning and Remedy hold for every problem of the kind.
 	Meaning, Remedy string
@@ -55,15 +55,15 @@ func Messages(all []Problem, severity string) (messages []string) {
 }
 
 // AddTo adds problems to a status.
-func AddTo(s *backend.Status, all []Problem) {
+func AddTo(s *ringadmin.Status, all []Problem) {
 	for _, p := range all {
-		add(s, backend.Diagnostic{Kind: p.Kind.Name, Severity: p.Kind.Severity, Message: p.Message, Remedy: p.Kind.Remedy})
+		add(s, ringadmin.Diagnostic{Kind: p.Kind.Name, Severity: p.Kind.Severity, Message: p.Message, Remedy: p.Kind.Remedy})
 	}
 }
 
-func add(s *backend.Status, d backend.Diagnostic) {
+func add(s *ringadmin.Status, d ringadmin.Diagnostic) {
 	s.Diagnostics = appended(s.Diagnostics, d)
-	if d.Severity == backend.SeverityProblem {
+	if d.Severity == ringadmin.SeverityProblem {
 		s.Problems = appended(s.Problems, d.Message)
 	} else {
 		s.Warnings = appended(s.Warnings, d.Message)
@@ -71,9 +71,9 @@ func add(s *backend.Status, d backend.Diagnostic) {
 }
 
 // Merge adds to a status what other nodes report and it does not, each after the names of the nodes that report it.
-func Merge(s *backend.Status, others []*backend.Status) {
-	var found []backend.Diagnostic
-	reporters := map[backend.Diagnostic][]string{}
+func Merge(s *ringadmin.Status, others []*ringadmin.Status) {
+	var found []ringadmin.Diagnostic
+	reporters := map[ringadmin.Diagnostic][]string{}
 	for _, other := range others {
 		for _, d := range elements(other.Diagnostics) {
 			if reporters[d] == nil && !slices.Contains(elements(s.Diagnostics), d) {
@@ -104,7 +104,7 @@ func elements[T any](list *[]T) []T {
 }
 
 // In returns the diagnostics of a status that have a severity.
-func In(s *backend.Status, severity string) (all []backend.Diagnostic) {
+func In(s *ringadmin.Status, severity string) (all []ringadmin.Diagnostic) {
 	for _, d := range elements(s.Diagnostics) {
 		if d.Severity == severity {
 			all = append(all, d)

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 func TestStatusKeepsTheReleasedFields(t *testing.T) {
-	var s backend.Status
+	var s ringadmin.Status
 	AddTo(&s, nil)
 	require.Zero(t, s)
 
@@ -21,9 +21,9 @@ func TestStatusKeepsTheReleasedFields(t *testing.T) {
 	AddTo(&s, []Problem{DiskLow.New("low")})
 	require.Equal(t, []string{"down: a", "low"}, *s.Problems)
 	require.Equal(t, []string{"unset"}, *s.Warnings)
-	warning := backend.Diagnostic{Kind: "zone_unset", Severity: "warning", Message: "unset", Remedy: ZoneUnset.Remedy}
-	require.Equal(t, []backend.Diagnostic{warning}, In(&s, backend.SeverityWarning))
-	require.Len(t, In(&s, backend.SeverityProblem), 2)
+	warning := ringadmin.Diagnostic{Kind: "zone_unset", Severity: "warning", Message: "unset", Remedy: ZoneUnset.Remedy}
+	require.Equal(t, []ringadmin.Diagnostic{warning}, In(&s, ringadmin.SeverityWarning))
+	require.Len(t, In(&s, ringadmin.SeverityProblem), 2)
 }
 
 func TestSourceEndsOnlyItsOwnProblems(t *testing.T) {
@@ -61,15 +61,15 @@ func TestLogNamesTheBeginningAndTheEnd(t *testing.T) {
 }
 
 func TestMerge(t *testing.T) {
-	status := func(name string, all ...Problem) *backend.Status {
-		s := &backend.Status{Name: name}
+	status := func(name string, all ...Problem) *ringadmin.Status {
+		s := &ringadmin.Status{Name: name}
 		AddTo(s, all)
 		return s
 	}
 	everywhere, dropped := MembersDown.New("d is down"), MirrorDropped.New("no mirror")
 	own := status("a", everywhere)
-	Merge(own, []*backend.Status{status("b", everywhere, dropped), status("c", dropped, CertificateExpiring.New("renew it"))})
+	Merge(own, []*ringadmin.Status{status("b", everywhere, dropped), status("c", dropped, CertificateExpiring.New("renew it"))})
 	require.Equal(t, []string{"d is down", "at c: renew it"}, *own.Problems)
 	require.Equal(t, []string{"at b, c: no mirror"}, *own.Warnings)
-	require.Equal(t, CertificateExpiring.Name, In(own, backend.SeverityProblem)[1].Kind)
+	require.Equal(t, CertificateExpiring.Name, In(own, ringadmin.SeverityProblem)[1].Kind)
 }

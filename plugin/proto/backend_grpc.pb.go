@@ -136,13 +136,13 @@ type BackendClient interface {
 	// of the corresponding struct in github.com/chord-plugin/chord-plugin/backend. Integers are exact
 	// and have up to 64 bits, times are in seconds, and hosts must ignore unknown fields.
 	//
-	// Status returns a backend.Status object.
+	// Status returns a ringadmin.Status object.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*Document, error)
-	// Members returns an array of backend.Member, sorted by name.
+	// Members returns an array of ringadmin.Member, sorted by name.
 	Members(ctx context.Context, in *MembersRequest, opts ...grpc.CallOption) (*Document, error)
-	// Ring returns a backend.Ring object.
+	// Ring returns a ringadmin.Ring object.
 	Ring(ctx context.Context, in *RingRequest, opts ...grpc.CallOption) (*Document, error)
-	// Locate returns a backend.Location object.
+	// Locate returns a ringadmin.Location object.
 	Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Document, error)
 	// The calls that reconfigure or repair the ring. A plugin serves them if its Info names the
 	// capability "reshape", which implies "admin". A plugin that predates them returns UNIMPLEMENTED.
@@ -150,10 +150,10 @@ type BackendClient interface {
 	// Leave removes the plugin's member from the ring. It returns once the member has handed over all
 	// its data. The plugin then keeps serving as a client.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveReply, error)
-	// Remove removes failed members from the ring. It returns a backend.RemoveReport object once the
+	// Remove removes failed members from the ring. It returns a ringadmin.RemoveReport object once the
 	// change has started.
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*Document, error)
-	// Verify compares the copies of a page of keys and returns a backend.VerifyPage object.
+	// Verify compares the copies of a page of keys and returns a ringadmin.VerifyPage object.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*Document, error)
 	// Watch blocks until the index of a key, or of all keys under a prefix, differs from after, and
 	// returns that index. It may wake up spuriously. See Watcher in
@@ -576,13 +576,13 @@ type BackendServer interface {
 	// of the corresponding struct in github.com/chord-plugin/chord-plugin/backend. Integers are exact
 	// and have up to 64 bits, times are in seconds, and hosts must ignore unknown fields.
 	//
-	// Status returns a backend.Status object.
+	// Status returns a ringadmin.Status object.
 	Status(context.Context, *StatusRequest) (*Document, error)
-	// Members returns an array of backend.Member, sorted by name.
+	// Members returns an array of ringadmin.Member, sorted by name.
 	Members(context.Context, *MembersRequest) (*Document, error)
-	// Ring returns a backend.Ring object.
+	// Ring returns a ringadmin.Ring object.
 	Ring(context.Context, *RingRequest) (*Document, error)
-	// Locate returns a backend.Location object.
+	// Locate returns a ringadmin.Location object.
 	Locate(context.Context, *LocateRequest) (*Document, error)
 	// The calls that reconfigure or repair the ring. A plugin serves them if its Info names the
 	// capability "reshape", which implies "admin". A plugin that predates them returns UNIMPLEMENTED.
@@ -590,10 +590,10 @@ type BackendServer interface {
 	// Leave removes the plugin's member from the ring. It returns once the member has handed over all
 	// its data. The plugin then keeps serving as a client.
 	Leave(context.Context, *LeaveRequest) (*LeaveReply, error)
-	// Remove removes failed members from the ring. It returns a backend.RemoveReport object once the
+	// Remove removes failed members from the ring. It returns a ringadmin.RemoveReport object once the
 	// change has started.
 	Remove(context.Context, *RemoveRequest) (*Document, error)
-	// Verify compares the copies of a page of keys and returns a backend.VerifyPage object.
+	// Verify compares the copies of a page of keys and returns a ringadmin.VerifyPage object.
 	Verify(context.Context, *VerifyRequest) (*Document, error)
 	// Watch blocks until the index of a key, or of all keys under a prefix, differs from after, and
 	// returns that index. It may wake up spuriously. See Watcher in

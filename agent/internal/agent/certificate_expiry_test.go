@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -36,7 +36,7 @@ func TestStatusAnnouncesEveryExpiry(t *testing.T) {
 			n := &Node{audit: &audit{}, certificates: []*certificate{c.certificate, c.httpCertificate}}
 			expect := func(after time.Duration, pattern string) {
 				<-time.After(after)
-				status := backend.Status{State: "serving"}
+				status := ringadmin.Status{State: "serving"}
 				n.addProblems(&status)
 				require.Regexp(t, pattern, fmt.Sprint(status.Problems, status.Warnings))
 				require.True(t, status.Ready())
@@ -62,7 +62,7 @@ func TestReplacedCAOfCallersIsNoProblem(t *testing.T) {
 	}).httpCertificate.current.Load()
 	for after, want := range map[time.Duration]int{99 * day: 1, 101 * day: 0} {
 		all := loaded.diagnose(time.Now().Add(after))
-		require.Empty(t, problem.Messages(all, backend.SeverityProblem))
+		require.Empty(t, problem.Messages(all, ringadmin.SeverityProblem))
 		require.Len(t, all, want)
 	}
 }

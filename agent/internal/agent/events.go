@@ -3,12 +3,12 @@ package agent
 import (
 	"context"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // watchMembers reports membership events until ctx is canceled. It reads the members after every change, so
 // that it also catches a member that returns immediately.
-func watchMembers(ctx context.Context, changed <-chan struct{}, members func(ctx context.Context) ([]backend.Member, error), report func(what string)) {
+func watchMembers(ctx context.Context, changed <-chan struct{}, members func(ctx context.Context) ([]ringadmin.Member, error), report func(what string)) {
 	var known map[string]string
 	for {
 		if all, err := members(ctx); err == nil {
@@ -23,7 +23,7 @@ func watchMembers(ctx context.Context, changed <-chan struct{}, members func(ctx
 }
 
 // diffMembers reports the changes since known, unless known is nil, and returns the current states by name.
-func diffMembers(known map[string]string, all []backend.Member, report func(what string)) map[string]string {
+func diffMembers(known map[string]string, all []ringadmin.Member, report func(what string)) map[string]string {
 	now := map[string]string{}
 	for _, m := range all {
 		if m.Role != "member" || now[m.Name] == "alive" {

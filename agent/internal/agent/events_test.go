@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // TestDiffMembers checks that each membership change is reported once, and that clients and suspicions are
@@ -15,10 +15,10 @@ func TestDiffMembers(t *testing.T) {
 	var events []string
 	var known map[string]string
 	observe := func(states ...string) []string {
-		all := []backend.Member{{Name: "client", Role: "client", State: states[0]}}
+		all := []ringadmin.Member{{Name: "client", Role: "client", State: states[0]}}
 		for i, state := range states {
 			if state != "" {
-				all = append(all, backend.Member{Name: string(rune('a' + i)), Role: "member", State: state})
+				all = append(all, ringadmin.Member{Name: string(rune('a' + i)), Role: "member", State: state})
 			}
 		}
 		events = nil
@@ -42,8 +42,8 @@ func TestWatchMembers(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		watchMembers(ctx, changed, func(context.Context) ([]backend.Member, error) {
-			return []backend.Member{{Name: "a", Role: "member", State: <-polled}}, nil
+		watchMembers(ctx, changed, func(context.Context) ([]ringadmin.Member, error) {
+			return []ringadmin.Member{{Name: "a", Role: "member", State: <-polled}}, nil
 		}, func(what string) { events = append(events, what) })
 	}()
 	polled <- "alive"

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/kube"
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
@@ -23,7 +23,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host
+// Node is a running node and its optional HTTP API. It is the plugin.Stopper and ringadmin.Admin that a host
 // receives.
 type Node struct {
 	*chord.Instance
@@ -82,7 +82,7 @@ type Node struct {
 	endFirstLook context.CancelFunc
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
-	hostClusters atomic.Pointer[[]backend.HostCluster]
+	hostClusters atomic.Pointer[[]ringadmin.HostCluster]
 	// hostsKnown is set if the last lookup has succeeded.
 	hostsKnown atomic.Bool
 	// hostPrefixes has the prefix of postgres_socket, if there is one.
@@ -266,7 +266,7 @@ func (c *Config) explainListen(err error) error {
 	return err
 }
 
-// Leave leaves the ring; see backend.Admin. If the caller stops waiting, the member continues to leave, and
+// Leave leaves the ring; see ringadmin.Admin. If the caller stops waiting, the member continues to leave, and
 // Done is still closed once it has left.
 func (n *Node) Leave(ctx context.Context) error {
 	err := n.leaveForGood(ctx)

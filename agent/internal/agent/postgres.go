@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
@@ -199,13 +200,13 @@ func (c *Config) PostgresStanza(ttl time.Duration) map[string]string {
 func (n *Node) PostgresConns() int { return n.conns.postgres }
 
 // A HostReporter describes the server on the PostgreSQL socket.
-type HostReporter func() (backend.HostStatus, []problem.Problem)
+type HostReporter func() (ringadmin.HostStatus, []problem.Problem)
 
 // ReportHost adds the server on the PostgreSQL socket to the node's status.
 func (n *Node) ReportHost(r HostReporter) { n.hostReporter.Store(&r) }
 
 // addHosts adds the node's own server, and the active ones, to its status.
-func (n *Node) addHosts(status *backend.Status) {
+func (n *Node) addHosts(status *ringadmin.Status) {
 	status.HostClusters = n.hostClusters.Load()
 	if report := n.hostReporter.Load(); report != nil {
 		host, _ := (*report)()
@@ -214,21 +215,21 @@ func (n *Node) addHosts(status *backend.Status) {
 }
 
 // diagnoseHost reports a server that is stopped, sealed or left on its old storage, once the ring has its cluster's data.
-func (n *Node) diagnoseHost(machine string, host backend.HostStatus) []problem.Problem {
+func (n *Node) diagnoseHost(machine string, host ringadmin.HostStatus) []problem.Problem {
 	clusters := n.hostClusters.Load()
-	if host.State == backend.HostActive || host.State == backend.HostStandby || clusters == nil {
+	if host.State == ringadmin.HostActive || host.State == ringadmin.HostStandby || clusters == nil {
 		return nil
 	}
 	const (
 		start  = "Start its server, and check that the storage stanza names this socket"
 		unseal = "If it is sealed, unseal it, or restart it for auto-unseal. After a step-down or a restart of its agent, wait 10 s"
 	)
-	i := slices.IndexFunc(*clusters, func(c backend.HostCluster) bool { return c.Prefix == host.Prefix })
+	i := slices.IndexFunc(*clusters, func(c ringadmin.HostCluster) bool { return c.Prefix == host.Prefix })
 	if i < 0 {
 		return nil
 	}
 	var found problem.Problem
-	switch active, connected := (*clusters)[i].Active, host.State == backend.HostConnected; {
+	switch active, connected := (*clusters)[i].Active, host.State == ringadmin.HostConnected; {
 	case active && connected:
 		found = problem.ServerNotReady.New("the server at %q does not ask for the lock, so it could not take over. %s", machine, unseal)
 	case active:
@@ -289,7 +290,7 @@ func (n *Node) lacksOwnCluster() bool { return len(n.hostPrefixes) > 0 && !n.hos
 // just unsealed a server would otherwise be told that none is active.
 func (n *Node) confirmHosts(ctx context.Context) {
 	clusters := n.hostClusters.Load()
-	vacant := clusters != nil && slices.ContainsFunc(*clusters, func(c backend.HostCluster) bool { return !c.Active })
+	vacant := clusters != nil && slices.ContainsFunc(*clusters, func(c ringadmin.HostCluster) bool { return !c.Active })
 	if vacant || n.lacksOwnCluster() || n.problems.Has(migrationSource) {
 		_ = n.lookUpHosts(ctx, confirmTimeout) // The last result stays.
 	}

@@ -68,7 +68,7 @@ func (n *Node) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult
 	return n.Instance.Txn(ctx, ops)
 }
 
-// TxnWithin implements backend.BoundedTransactional.
+// TxnWithin implements extension.BoundedTransactional.
 func (n *Node) TxnWithin(ctx context.Context, ops []backend.TxnOp, treeBytes int) (*backend.TxnResult, error) {
 	if err := n.admitServers(ctx, ops); err != nil {
 		return nil, err

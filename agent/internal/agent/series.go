@@ -8,7 +8,7 @@ import (
 	sink "github.com/armon/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -106,10 +106,10 @@ var AllSeries = []Series{
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
 	{"host_active", gauge, "1 while the server on `postgres_socket` is active; absent without that setting", "no agent of a cluster has 1 for a minute", func(s *nodeState) (float64, bool) {
-		return boolValue(s.Host != nil && s.Host.State == backend.HostActive), s.Host != nil
+		return boolValue(s.Host != nil && s.Host.State == ringadmin.HostActive), s.Host != nil
 	}},
 	{"host_standby", gauge, "1 while that server waits for the lock; absent without `postgres_socket`", "no agent of a cluster has 1: no server could take over", func(s *nodeState) (float64, bool) {
-		return boolValue(s.Host != nil && s.Host.State == backend.HostStandby), s.Host != nil
+		return boolValue(s.Host != nil && s.Host.State == ringadmin.HostStandby), s.Host != nil
 	}},
 	{"host_connections", gauge, "Number of that server's connections; absent without `postgres_socket`", "", func(s *nodeState) (float64, bool) {
 		if s.Host == nil {
@@ -178,19 +178,19 @@ var AllSeries = []Series{
 	{"gossip_events_dropped", counter, "Gossip events dropped because they arrived too quickly; the latest event for each node is kept", "", nil},
 }
 
-// unhealthySeries has one series for each entry of backend.Status.Unhealthy.
+// unhealthySeries has one series for each entry of ringadmin.Status.Unhealthy.
 const unhealthySeries = "member_unhealthy"
 
-// kindSeries has one series for each kind in backend.Status.Diagnostics.
+// kindSeries has one series for each kind in ringadmin.Status.Diagnostics.
 const kindSeries = "problems_by_kind"
 
 // zoneLabel is not "zone", because scrape configurations often attach that label to their targets.
 const zoneLabel = "ring_zone"
 
 // zoneSeries computes the gauges that have one series per zone, by name.
-var zoneSeries = map[string]func(backend.ZoneStatus) int{
-	"zone_members":       func(z backend.ZoneStatus) int { return z.Members },
-	"zone_members_alive": func(z backend.ZoneStatus) int { return z.Alive },
+var zoneSeries = map[string]func(ringadmin.ZoneStatus) int{
+	"zone_members":       func(z ringadmin.ZoneStatus) int { return z.Members },
+	"zone_members_alive": func(z ringadmin.ZoneStatus) int { return z.Alive },
 }
 
 func boolValue(b bool) float64 {
@@ -224,7 +224,7 @@ func withDefinitions(opts sink.PrometheusOpts) sink.PrometheusOpts {
 
 // nodeState is the input from which gauges are computed.
 type nodeState struct {
-	*backend.Status
+	*ringadmin.Status
 	api        httpapi.Stats
 	certExpiry time.Time
 	auditLost  uint64
@@ -323,8 +323,8 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-func (w *stateCollector) collectKinds(to chan<- prometheus.Metric, status *backend.Status) {
-	for _, severity := range []string{backend.SeverityProblem, backend.SeverityWarning} {
+func (w *stateCollector) collectKinds(to chan<- prometheus.Metric, status *ringadmin.Status) {
+	for _, severity := range []string{ringadmin.SeverityProblem, ringadmin.SeverityWarning} {
 		counts := map[string]float64{}
 		for _, d := range problem.In(status, severity) {
 			counts[d.Kind]++

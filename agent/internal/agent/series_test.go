@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -24,7 +24,7 @@ func TestSeries(t *testing.T) {
 	require.NoError(t, err)
 	n, err := Open(c, hclog.NewNullLogger(), m, "test")
 	require.NoError(t, err)
-	n.ReportHost(func() (status backend.HostStatus, _ []problem.Problem) {
+	n.ReportHost(func() (status ringadmin.HostStatus, _ []problem.Problem) {
 		return status, []problem.Problem{problem.MirrorDropped.New("dropped")}
 	})
 	table := map[string]bool{}
@@ -69,9 +69,9 @@ var backupSeries = map[string]float64{
 }
 
 func TestBackupSeries(t *testing.T) {
-	state := &nodeState{Status: &backend.Status{
-		Increments: &backend.IncrementStatus{UnsavedSeconds: 7, IntervalSeconds: 5},
-		Standby:    &backend.StandbyStatus{Point: "point", Time: time.Unix(1000, 0)},
+	state := &nodeState{Status: &ringadmin.Status{
+		Increments: &ringadmin.IncrementStatus{UnsavedSeconds: 7, IntervalSeconds: 5},
+		Standby:    &ringadmin.StandbyStatus{Point: "point", Time: time.Unix(1000, 0)},
 	}}
 	got := map[string]float64{}
 	for _, s := range AllSeries {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -20,7 +21,7 @@ type snapshotSaver struct {
 	target *backupTarget
 	series backup.Series // without its Store and its terms
 	terms  backup.Terms
-	entry  backend.SnapshotSchedule
+	entry  ringadmin.SnapshotSchedule
 	log    hclog.Logger
 	// chain saves increments, unless the interval increment is 0.
 	chain     *backup.Chain
@@ -43,7 +44,7 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 		target: &backupTarget{location: c.snapshotDir, dataDir: c.node.DataDir, openBucket: c.OpenBucket},
 		series: backup.Series{Name: "chord.snap", NameRing: true, KeepsExtras: backup.IsURL(c.snapshotDir) && c.snapshotIncrement > 0},
 		terms:  terms,
-		entry: backend.SnapshotSchedule{
+		entry: ringadmin.SnapshotSchedule{
 			Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds(),
 			Keep: terms.Keep, KeepDays: terms.KeepDays, Recipients: terms.Recipients.String(),
 		},
@@ -112,7 +113,7 @@ func (s *snapshotSaver) save(ctx context.Context) error {
 
 // obsoleteEntries selects the nodes that the ring can forget, now that this one answers for the schedule. A member that is
 // merely down keeps its say in how long the history is, and in who can decrypt it.
-func (s *snapshotSaver) obsoleteEntries(ctx context.Context) func(backend.SnapshotSchedule) bool {
+func (s *snapshotSaver) obsoleteEntries(ctx context.Context) func(ringadmin.SnapshotSchedule) bool {
 	nodes, err := s.node.Members(ctx)
 	if err != nil {
 		return nil
@@ -121,16 +122,16 @@ func (s *snapshotSaver) obsoleteEntries(ctx context.Context) func(backend.Snapsh
 	if err != nil {
 		return nil
 	}
-	return func(other backend.SnapshotSchedule) bool {
-		isAlive := slices.ContainsFunc(nodes, func(m backend.Member) bool { return m.Name == other.Name && m.State == "alive" })
-		isMember := slices.ContainsFunc(ring.Members, func(m backend.RingMember) bool { return m.Name == other.Name })
+	return func(other ringadmin.SnapshotSchedule) bool {
+		isAlive := slices.ContainsFunc(nodes, func(m ringadmin.Member) bool { return m.Name == other.Name && m.State == "alive" })
+		isMember := slices.ContainsFunc(ring.Members, func(m ringadmin.RingMember) bool { return m.Name == other.Name })
 		hasSay := isMember && backup.AsksForMore(other, s.entry)
 		return !other.Command && !isAlive && !hasSay
 	}
 }
 
 // report publishes the result of a save or a probe; see backup.Registry.Update.
-func (s *snapshotSaver) report(ctx context.Context, result error, drop func(backend.SnapshotSchedule) bool) {
+func (s *snapshotSaver) report(ctx context.Context, result error, drop func(ringadmin.SnapshotSchedule) bool) {
 	if ctx.Err() != nil {
 		return // a shutdown is no failure
 	}
@@ -181,7 +182,7 @@ func (n *Node) diagnoseSnapshots() []problem.Problem {
 	}
 	all = append(all, backup.DiagnoseTerms(schedules)...)
 	// Another node's bucket does not count, because this node may save every snapshot.
-	elsewhere := func(s backend.SnapshotSchedule) bool { return s.Command }
+	elsewhere := func(s ringadmin.SnapshotSchedule) bool { return s.Command }
 	target := n.backupTarget.Load()
 	if target == nil || !target.besideData.Load() || slices.ContainsFunc(schedules, elsewhere) {
 		return all
@@ -191,7 +192,7 @@ func (n *Node) diagnoseSnapshots() []problem.Problem {
 }
 
 // ReportSnapshotSchedule serves httpapi.Client.ReportSnapshotSchedule.
-func (n *Node) ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSchedule) error {
+func (n *Node) ReportSnapshotSchedule(ctx context.Context, s ringadmin.SnapshotSchedule) error {
 	return n.backups.Report(ctx, s)
 }
 
@@ -223,7 +224,7 @@ func (n *Node) SwapSnapshotScheduleState(ctx context.Context, name string, state
 }
 
 // RestoreWithRecords also makes a snapshot due, and dismisses any promotion, before the ring serves again.
-func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions,
+func (n *Node) RestoreWithRecords(ctx context.Context, opts ringadmin.RestoreOptions,
 	entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error,
 ) (keys int, missed []string, err error) {
 	return n.Instance.RestoreWithRecords(ctx, opts, entries, func(ctx context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
 
@@ -16,7 +17,7 @@ func TestClosedRingIsNoSnapshotError(t *testing.T) {
 		node: n, target: &backupTarget{location: t.TempDir()}, series: backup.Series{Source: backup.SourceOf(n)},
 	}
 	var saveErr error
-	_, _, err := n.RestoreWithRecords(ctx, backend.RestoreOptions{}, func(func(*backend.Entry) error) error {
+	_, _, err := n.RestoreWithRecords(ctx, ringadmin.RestoreOptions{}, func(func(*backend.Entry) error) error {
 		saveErr = saver.save(ctx)
 		return nil
 	}, nil)

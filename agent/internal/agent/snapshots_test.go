@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
@@ -93,7 +94,7 @@ func TestStateOfPeriodicCommands(t *testing.T) {
 	nothing := func(func(*backend.Entry) error) error { return nil }
 	var index uint64
 	for range 2 {
-		_, _, err := n.RestoreWithRecords(ctx, backend.RestoreOptions{}, nothing, nil)
+		_, _, err := n.RestoreWithRecords(ctx, ringadmin.RestoreOptions{}, nothing, nil)
 		require.NoError(t, err)
 		mark, err := n.SnapshotScheduleState(ctx, backup.RestoreJob)
 		require.NoError(t, err)

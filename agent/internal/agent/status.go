@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// Status implements backend.Admin.
-func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
+// Status implements ringadmin.Admin.
+func (n *Node) Status(ctx context.Context) (*ringadmin.Status, error) {
 	status, err := n.Instance.Status(ctx)
 	if err != nil {
 		return status, err
@@ -29,7 +29,7 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 }
 
 // Health implements httpapi.HealthReporter.
-func (n *Node) Health() *backend.Status {
+func (n *Node) Health() *ringadmin.Status {
 	status := n.Instance.Health()
 	n.addProblems(status)
 	return status
@@ -41,7 +41,7 @@ func (n *Node) Ping() { n.HasQuorum() }
 
 // addProblems adds the snapshot schedules, the servers, and the agent's own problems and warnings to the status of its
 // node. None of them affects readiness.
-func (n *Node) addProblems(status *backend.Status) {
+func (n *Node) addProblems(status *ringadmin.Status) {
 	schedules := n.backups.Schedules()
 	if status.Keys > 0 { // A schedule takes some seconds to notice the first keys.
 		for i := range schedules {

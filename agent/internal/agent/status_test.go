@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -31,7 +32,7 @@ func messages(all []problem.Problem) string {
 func awaitKind(t *testing.T, n *Node, kind *problem.Kind, present bool) {
 	t.Helper()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		isKind := func(d backend.Diagnostic) bool { return d.Kind == kind.Name }
+		isKind := func(d ringadmin.Diagnostic) bool { return d.Kind == kind.Name }
 		require.Equal(c, present, slices.ContainsFunc(problem.In(n.Health(), kind.Severity), isKind), "in status")
 		scrape := httptest.NewRecorder()
 		n.metrics.handler.ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
@@ -58,13 +59,13 @@ func TestSnapshotsBesideTheDataAreAWarning(t *testing.T) {
 	require.Nil(t, n.Health().Problems)
 
 	other := &backup.Registry{Jobs: n.backups.Jobs, Node: "other"}
-	other.SetOwn(backend.SnapshotSchedule{Name: "other", Target: "s3://bucket", IntervalSeconds: 3600})
+	other.SetOwn(ringadmin.SnapshotSchedule{Name: "other", Target: "s3://bucket", IntervalSeconds: 3600})
 	require.NoError(t, other.Update(t.Context(), nil))
 	require.NoError(t, n.backups.Update(t.Context(), nil))
 	require.Len(t, n.backups.Schedules(), 2)
 	require.Contains(t, fmt.Sprint(n.diagnoseSnapshots()), "same file system", "this node may save every snapshot")
 
-	command := backend.SnapshotSchedule{Name: "workstation", Target: "/backups", IntervalSeconds: 3600}
+	command := ringadmin.SnapshotSchedule{Name: "workstation", Target: "/backups", IntervalSeconds: 3600}
 	require.NoError(t, n.ReportSnapshotSchedule(t.Context(), command))
 	awaitKind(t, n, problem.SnapshotsLocal, false)
 }
@@ -73,7 +74,7 @@ func TestStatusConfirmsThatNoServerIsActive(t *testing.T) {
 	n := openEmbedded(t, nil)
 	<-n.Ready()
 	require.EventuallyWithT(t, func(c *assert.CollectT) { // A busy machine may miss confirmTimeout.
-		n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "deleted/"}})
+		n.hostClusters.Store(&[]ringadmin.HostCluster{{Prefix: "deleted/"}})
 		status, err := n.Status(t.Context())
 		require.NoError(c, err)
 		require.Nil(c, status.HostClusters)
@@ -82,27 +83,27 @@ func TestStatusConfirmsThatNoServerIsActive(t *testing.T) {
 
 func TestAbsentServerIsReportedOnceItsClusterHasData(t *testing.T) {
 	var n Node
-	absent := backend.HostStatus{State: backend.HostAbsent, Prefix: "prod/"}
+	absent := ringadmin.HostStatus{State: ringadmin.HostAbsent, Prefix: "prod/"}
 	require.Empty(t, n.diagnoseHost("a", absent))
-	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "staging/", Active: true}})
+	n.hostClusters.Store(&[]ringadmin.HostCluster{{Prefix: "staging/", Active: true}})
 	require.Empty(t, n.diagnoseHost("a", absent))
-	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/"}, {Prefix: "staging/", Active: true}})
+	n.hostClusters.Store(&[]ringadmin.HostCluster{{Prefix: "prod/"}, {Prefix: "staging/", Active: true}})
 	require.Equal(t, problem.NoServer, n.diagnoseHost("a", absent)[0].Kind)
-	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/", Active: true}})
+	n.hostClusters.Store(&[]ringadmin.HostCluster{{Prefix: "prod/", Active: true}})
 	require.Equal(t, problem.ServerAbsent, n.diagnoseHost("a", absent)[0].Kind)
 	require.NotEqual(t, n.diagnoseHost("a", absent), n.diagnoseHost("b", absent), "status merges equal reports")
-	require.Empty(t, n.diagnoseHost("a", backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
+	require.Empty(t, n.diagnoseHost("a", ringadmin.HostStatus{State: ringadmin.HostStandby, Prefix: "prod/"}))
 }
 
 func TestSealedServersAreReported(t *testing.T) {
 	var n Node
-	sealed := backend.HostStatus{State: backend.HostConnected}
+	sealed := ringadmin.HostStatus{State: ringadmin.HostConnected}
 	require.Empty(t, n.diagnoseHost("a", sealed), "the cluster is not initialized")
 	require.Empty(t, n.diagnoseClusters())
-	n.hostClusters.Store(&[]backend.HostCluster{{}})
+	n.hostClusters.Store(&[]ringadmin.HostCluster{{}})
 	require.Equal(t, problem.NoServer, n.diagnoseHost("a", sealed)[0].Kind)
 	require.Equal(t, problem.NoServer, n.diagnoseClusters()[0].Kind)
-	n.hostClusters.Store(&[]backend.HostCluster{{Active: true}})
+	n.hostClusters.Store(&[]ringadmin.HostCluster{{Active: true}})
 	require.Equal(t, problem.ServerNotReady, n.diagnoseHost("a", sealed)[0].Kind)
 	require.Empty(t, n.diagnoseClusters())
 }
@@ -116,5 +117,5 @@ func TestStatusDoesNotTakeUnknownServersForHealthy(t *testing.T) {
 	n := &Node{Instance: opened.Instance, audit: opened.audit, logWriter: opened.logWriter, hostPrefixes: []string{""}}
 	status, err := n.Status(t.Context())
 	require.NoError(t, err)
-	require.NotEmpty(t, problem.In(status, backend.SeverityProblem))
+	require.NotEmpty(t, problem.In(status, ringadmin.SeverityProblem))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
 )
 
@@ -60,7 +60,7 @@ func TestMeshTrust(t *testing.T) {
 	require.NoError(t, err)
 	i.writeFile(t, "ca.pem", ca, list[:len(list)/2])
 	require.False(t, c.certificate.poll(time.Now()))
-	var status backend.Status
+	var status ringadmin.Status
 	(&Node{audit: &audit{}, certificates: []*certificate{c.certificate}}).addProblems(&status)
 	require.Regexp(t, "revocations have no effect.*truncated", (*status.Problems)[0])
 	require.ErrorContains(t, c.node.Trusts(stolen), "is revoked")

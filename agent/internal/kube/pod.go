@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -40,9 +41,9 @@ var errLeftoverVolumes = errors.New("this pod will not bootstrap a ring, because
 
 // Member is the node that runs in the pod.
 type Member interface {
-	Health() *backend.Status
-	Ring(context.Context) (*backend.Ring, error)
-	Remove(context.Context, backend.RemoveRequest) (*backend.RemoveReport, error)
+	Health() *ringadmin.Status
+	Ring(context.Context) (*ringadmin.Ring, error)
+	Remove(context.Context, ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error)
 	Leave(context.Context) error
 	SetSiblings(names []string)
 }
@@ -199,7 +200,7 @@ func (p *Pod) removeScaledAway(ctx context.Context, m Member, replicas int) erro
 	if len(ids) == 0 {
 		return nil
 	}
-	if _, err := m.Remove(ctx, backend.RemoveRequest{Names: ids}); err != nil {
+	if _, err := m.Remove(ctx, ringadmin.RemoveRequest{Names: ids}); err != nil {
 		return fmt.Errorf("members were scaled away before they had left: %s. If the ring has no quorum, scale up again. Their removal has not finished: %w", strings.Join(names, ", "), err)
 	}
 	p.Log.Info("removed members that were scaled away", "members", names)

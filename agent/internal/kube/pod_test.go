@@ -10,28 +10,28 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // member takes an hour to leave.
 type member struct {
-	status  backend.Status
-	ring    backend.Ring
+	status  ringadmin.Status
+	ring    ringadmin.Ring
 	removed []string
 	left    bool
 	// siblings is the last argument of SetSiblings.
 	siblings []string
 }
 
-func (m *member) Health() *backend.Status                     { return &m.status }
-func (m *member) Ring(context.Context) (*backend.Ring, error) { return &m.ring, nil }
+func (m *member) Health() *ringadmin.Status                     { return &m.status }
+func (m *member) Ring(context.Context) (*ringadmin.Ring, error) { return &m.ring, nil }
 
 func (m *member) SetSiblings(names []string) { m.siblings = names }
 
-func (m *member) Remove(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+func (m *member) Remove(_ context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	m.removed = req.Names
-	return &backend.RemoveReport{}, nil
+	return &ringadmin.RemoveReport{}, nil
 }
 
 func (m *member) Leave(ctx context.Context) error {
@@ -71,7 +71,7 @@ func TestStopWaitsForTheService(t *testing.T) {
 	for answer, want := range map[any]time.Duration{4: drainTime, errRefused: drainTime, 0: 0, 3: drainTime + time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			newPod(answer).Stop(t.Context(), &member{status: backend.Status{RingID: "ring"}})
+			newPod(answer).Stop(t.Context(), &member{status: ringadmin.Status{RingID: "ring"}})
 			require.Equal(t, want, time.Since(began), answer)
 		})
 	}
@@ -92,7 +92,7 @@ func TestStop(t *testing.T) {
 		"uninstalled during the leave": {newPod(3, errRefused), false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			m := &member{status: backend.Status{RingID: "ring"}}
+			m := &member{status: ringadmin.Status{RingID: "ring"}}
 			c.pod.Stop(t.Context(), m)
 			require.Equal(t, c.leaves, m.left, name)
 		})
@@ -110,9 +110,9 @@ func follow(t *testing.T, p *Pod, m *member) (err error) {
 
 func TestRemovesOnlyDeadMembersThatWereScaledAway(t *testing.T) {
 	for answer, want := range map[any][]string{4: {"chord-4"}, 5: nil, 0: nil, errUnreachable: nil} {
-		p, m := newPod(answer), &member{status: backend.Status{RingID: "ring", Members: 6, Alive: 1}}
+		p, m := newPod(answer), &member{status: ringadmin.Status{RingID: "ring", Members: 6, Alive: 1}}
 		for name, state := range map[string]string{"chord-1": "dead", "chord-4": "dead", "chord-5": "alive", "chord-b-7": "dead", "chord-08": "dead", "9": "dead"} {
-			m.ring.Members = append(m.ring.Members, backend.RingMember{Name: name, ID: name, State: state})
+			m.ring.Members = append(m.ring.Members, ringadmin.RingMember{Name: name, ID: name, State: state})
 		}
 		require.NoError(t, follow(t, p, m))
 		require.Equal(t, want, m.removed, answer)
@@ -125,7 +125,7 @@ func TestBootstrapWaitsForTheAPIServer(t *testing.T) {
 	seeds, expect := p.Discover(t.Context(), "7946", 2)
 	require.Equal(t, []string{"chord-0.chord:7946", "chord-1.chord:7946"}, seeds)
 	require.Zero(t, expect)
-	require.NoError(t, follow(t, p, &member{status: backend.Status{RingID: "ring"}}))
+	require.NoError(t, follow(t, p, &member{status: ringadmin.Status{RingID: "ring"}}))
 	require.ErrorContains(t, follow(t, p, &member{}), "restart")
 
 	_, expect = p.Discover(t.Context(), "7946", 2)
@@ -142,7 +142,7 @@ func TestLeftoverVolumesBlockOnlyABootstrap(t *testing.T) {
 	require.Equal(t, problem.LeftoverVolumes, p.Problems.All()[0].Kind)
 	require.Contains(t, p.Problems.All()[0].Message, "earlier one: data-chord-5.")
 
-	joined := &member{status: backend.Status{RingID: "ring"}}
+	joined := &member{status: ringadmin.Status{RingID: "ring"}}
 	require.NoError(t, follow(t, p, joined))
 	require.Empty(t, p.Problems.All())
 	require.Equal(t, []string{"chord-0", "chord-1", "chord-2", "chord-3"}, joined.siblings)

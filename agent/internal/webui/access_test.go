@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
@@ -39,7 +40,7 @@ func (s recordStore) ChangeRecords(ctx context.Context, ops []backend.TxnOp) err
 // upgraded is a ring whose level allows ACLs.
 type upgraded struct{ three }
 
-func (a upgraded) Status(ctx context.Context) (*backend.Status, error) {
+func (a upgraded) Status(ctx context.Context) (*ringadmin.Status, error) {
 	s, err := a.three.Status(ctx)
 	s.Level = 3
 	return s, err

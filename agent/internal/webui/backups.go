@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
 
 // backupsView lists who saves snapshots, with the newest snapshot first.
-type backupsView []backend.SnapshotSchedule
+type backupsView []ringadmin.SnapshotSchedule
 
 func (v *request) backups() error { return v.show(http.StatusOK, "backups", "Backups", nil) }
 
@@ -24,11 +24,11 @@ func (f *frame) Backups() backupsView {
 
 // Overdue reports whether any schedule is overdue.
 func (b backupsView) Overdue() bool {
-	return slices.ContainsFunc(b, func(s backend.SnapshotSchedule) bool { return s.Overdue })
+	return slices.ContainsFunc(b, func(s ringadmin.SnapshotSchedule) bool { return s.Overdue })
 }
 
 // IsDown reports whether a schedule is that of a member that does not answer.
-func (f *frame) IsDown(s backend.SnapshotSchedule) bool {
+func (f *frame) IsDown(s ringadmin.SnapshotSchedule) bool {
 	return !s.Command && slices.Contains(f.downMembers(), s.Name)
 }
 
@@ -53,7 +53,7 @@ func (f *frame) BackupsHeadline() string {
 func (backupsView) Ago(t time.Time) string { return formatDuration(time.Since(t)) + " ago" }
 
 // Increments describes the ring's increments, or is nil.
-func (f *frame) Increments() *backend.IncrementStatus { return f.status.Increments }
+func (f *frame) Increments() *ringadmin.IncrementStatus { return f.status.Increments }
 
 // IncrementsText says what can be restored from them.
 func (f *frame) IncrementsText() string { return backup.SummarizeIncrements(f.status.Increments) }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
@@ -26,7 +26,7 @@ type arc struct{ from, to int }
 
 // member is a ring member with its drawing attributes.
 type member struct {
-	backend.RingMember
+	ringadmin.RingMember
 	Color int
 	// Line is the index of the member's circle, counted from the outside.
 	Line int
@@ -86,7 +86,7 @@ func position(point string) int {
 
 // membersOf returns the members sorted by zone and then by name, with joining members last in their zone.
 // Colors derive from member IDs, so a member's color changes only if two members collide.
-func membersOf(r *backend.Ring) []*member {
+func membersOf(r *ringadmin.Ring) []*member {
 	all := make([]*member, len(r.Members))
 	for i := range r.Members {
 		all[i] = &member{RingMember: r.Members[i]}

@@ -38,7 +38,7 @@ func capital(s string) string {
 	return string(unicode.ToUpper(r)) + s[n:]
 }
 
-// formatChange returns the label for a backend.RingMember's Change.
+// formatChange returns the label for a ringadmin.RingMember's Change.
 func formatChange(change string) string {
 	switch change {
 	case "joins":

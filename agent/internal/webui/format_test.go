@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 func TestIndentedIsBounded(t *testing.T) {
@@ -38,9 +38,9 @@ func TestPartsAreBounded(t *testing.T) {
 }
 
 func TestFormatKeyCount(t *testing.T) {
-	require.Equal(t, "1 key", formatKeyCount(&backend.Status{Keys: 1, KeysExact: true}))
-	require.Equal(t, "1,175 keys", formatKeyCount(&backend.Status{Keys: 1175, KeysExact: true}))
-	require.Equal(t, "about 1,200 keys (estimate)", formatKeyCount(&backend.Status{Keys: 1175}))
+	require.Equal(t, "1 key", formatKeyCount(&ringadmin.Status{Keys: 1, KeysExact: true}))
+	require.Equal(t, "1,175 keys", formatKeyCount(&ringadmin.Status{Keys: 1175, KeysExact: true}))
+	require.Equal(t, "about 1,200 keys (estimate)", formatKeyCount(&ringadmin.Status{Keys: 1175}))
 }
 
 func TestAxisTop(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAxisTop(t *testing.T) {
 }
 
 func TestSentence(t *testing.T) {
-	f := &frame{Members: []*member{{RingMember: backend.RingMember{Name: "oslo"}}}}
+	f := &frame{Members: []*member{{RingMember: ringadmin.RingMember{Name: "oslo"}}}}
 	require.Equal(t, "Members go after 1 hour 30 minutes of downtime.", f.Sentence("members go after 1h30m0s of downtime"))
 	require.Equal(t, "oslo has no zone.", f.Sentence("oslo has no zone"))
 	require.Equal(t, "snapshot_dir is full.", f.Sentence("snapshot_dir is full."))

@@ -13,12 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // deniedAdmin denies every status request.
 type deniedAdmin struct{ three }
 
-func (deniedAdmin) Status(context.Context) (*backend.Status, error) {
+func (deniedAdmin) Status(context.Context) (*ringadmin.Status, error) {
 	return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: no")
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
@@ -26,13 +27,13 @@ type frame struct {
 	Risk        string
 	ZoneMayFail bool // Risk also applies to any one zone
 	Alarm       bool
-	Problems    []backend.Diagnostic
-	Warnings    []backend.Diagnostic
+	Problems    []ringadmin.Diagnostic
+	Warnings    []ringadmin.Diagnostic
 	Token       bool // the user is logged in
 	Body        any
 
-	status *backend.Status
-	ring   *backend.Ring
+	status *ringadmin.Status
+	ring   *ringadmin.Ring
 }
 
 // frame fetches the status and the ring, which every view shows.
@@ -43,9 +44,9 @@ func (v *request) frame(title, view string) (*frame, error) {
 	}
 	f := &frame{Title: title, View: view, Theme: v.currentTheme(), Back: v.back(), Node: status.Name, Token: v.token != "", status: status}
 	f.RingName = status.RingName
-	f.Problems, f.Warnings = problem.In(status, backend.SeverityProblem), problem.In(status, backend.SeverityWarning)
+	f.Problems, f.Warnings = problem.In(status, ringadmin.SeverityProblem), problem.In(status, ringadmin.SeverityWarning)
 	if status.RingID == "" {
-		f.ring, f.Risk, f.Alarm = &backend.Ring{}, "no ring yet", true
+		f.ring, f.Risk, f.Alarm = &ringadmin.Ring{}, "no ring yet", true
 		return f, nil
 	}
 	if f.ring, err = v.agent.Ring(v.ctx); err != nil {

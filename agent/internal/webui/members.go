@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // membersView lists the members. Remove is the member whose removal awaits confirmation.
 type membersView struct {
 	*frame
-	Nodes  map[string]backend.Member  // gossip state, by ID
-	Says   map[string]*backend.Status // each member's own status, by ID
+	Nodes  map[string]ringadmin.Member  // gossip state, by ID
+	Says   map[string]*ringadmin.Status // each member's own status, by ID
 	Remove *member
 	https  bool
 }
@@ -54,7 +54,7 @@ func (v *membersView) HasEstimates() bool {
 }
 
 // formatKeyCount returns the number of keys on a member. An estimate is labeled, and rounded to two digits.
-func formatKeyCount(s *backend.Status) string {
+func formatKeyCount(s *ringadmin.Status) string {
 	if s.KeysExact {
 		return grouped(s.Keys) + " " + plural(int(s.Keys), "key")
 	}
@@ -86,7 +86,7 @@ func (v *request) members() error {
 	if err != nil {
 		return err
 	}
-	view := &membersView{frame: f, https: v.r.TLS != nil, Nodes: map[string]backend.Member{}}
+	view := &membersView{frame: f, https: v.r.TLS != nil, Nodes: map[string]ringadmin.Member{}}
 	for _, n := range nodes {
 		if n.State == "alive" || view.Nodes[n.ID].ID == "" {
 			view.Nodes[n.ID] = n
@@ -105,7 +105,7 @@ func (v *request) members() error {
 }
 
 func (v *request) remove() error {
-	if _, err := v.agent.Remove(v.ctx, backend.RemoveRequest{Names: []string{v.r.PostFormValue("remove")}}); err != nil {
+	if _, err := v.agent.Remove(v.ctx, ringadmin.RemoveRequest{Names: []string{v.r.PostFormValue("remove")}}); err != nil {
 		return err
 	}
 	return v.redirect("members")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
@@ -28,42 +29,42 @@ import (
 
 // three is a ring of three in which one member is down and another is joining.
 type three struct {
-	backend.Admin
+	ringadmin.Admin
 	down bool
 }
 
-func (a three) Status(context.Context) (*backend.Status, error) {
+func (a three) Status(context.Context) (*ringadmin.Status, error) {
 	may := 0
-	s := &backend.Status{Name: "a", State: "serving", RingID: "r", RingName: "staging", Quorum: true, MayFail: &may, Version: "1"}
+	s := &ringadmin.Status{Name: "a", State: "serving", RingID: "r", RingName: "staging", Quorum: true, MayFail: &may, Version: "1"}
 	problem.AddTo(s, []problem.Problem{problem.MembersDown.New("b is not responding; start it")})
 	if a.down {
-		return &backend.Status{Name: "a", State: "starting", Reason: "waiting for other members"}, nil
+		return &ringadmin.Status{Name: "a", State: "starting", Reason: "waiting for other members"}, nil
 	}
 	return s, nil
 }
 
 func id(name string) string { return ring.NodeID([]byte(name)).String() }
 
-func (a three) Ring(context.Context) (*backend.Ring, error) {
-	return &backend.Ring{RingID: "r", Replicas: 3, Members: []backend.RingMember{
+func (a three) Ring(context.Context) (*ringadmin.Ring, error) {
+	return &ringadmin.Ring{RingID: "r", Replicas: 3, Members: []ringadmin.RingMember{
 		{Name: "a", ID: id("a"), State: "alive", Tokens: 8, Share: 0.3}, {Name: "b", ID: id("b"), State: "dead", DownSeconds: 90, ReapSeconds: 600, Tokens: 8, Share: 0.3},
-		{Name: "c", ID: id("c"), State: "alive", Tokens: 8, Share: 0.4, Change: "joins", Sync: &backend.SyncProgress{Done: 0.5}},
+		{Name: "c", ID: id("c"), State: "alive", Tokens: 8, Share: 0.4, Change: "joins", Sync: &ringadmin.SyncProgress{Done: 0.5}},
 	}}, nil
 }
 
-func (a three) Members(context.Context) ([]backend.Member, error) {
-	return []backend.Member{{Name: "a", ID: id("a"), State: "alive", HTTPAddr: "127.0.0.1:8500", Version: "1"}}, nil
+func (a three) Members(context.Context) ([]ringadmin.Member, error) {
+	return []ringadmin.Member{{Name: "a", ID: id("a"), State: "alive", HTTPAddr: "127.0.0.1:8500", Version: "1"}}, nil
 }
 
-func (a three) Statuses(context.Context) (map[string]*backend.Status, error) {
+func (a three) Statuses(context.Context) (map[string]*ringadmin.Status, error) {
 	off := 1.5
-	return map[string]*backend.Status{id("a"): {Name: "a", Version: "1", Keys: 12345, DiskBytes: 3 << 20, ClockAhead: &off, Repair: &backend.RepairStatus{Behind: []string{"b"}}}}, nil
+	return map[string]*ringadmin.Status{id("a"): {Name: "a", Version: "1", Keys: 12345, DiskBytes: 3 << 20, ClockAhead: &off, Repair: &ringadmin.RepairStatus{Behind: []string{"b"}}}}, nil
 }
 
-func (a three) Locate(_ context.Context, key string) (*backend.Location, error) {
-	return &backend.Location{Key: key, Owners: []backend.OwnerCopy{
+func (a three) Locate(_ context.Context, key string) (*ringadmin.Location, error) {
+	return &ringadmin.Location{Key: key, Owners: []ringadmin.OwnerCopy{
 		{Name: "a", ID: id("a"), Index: 7, Live: true}, {Name: "b", ID: id("b"), Error: "no route"}, {Name: "c", ID: id("c")},
-	}, Former: []backend.OwnerCopy{{Name: "d", ID: id("d"), Index: 7, Live: true}}}, nil
+	}, Former: []ringadmin.OwnerCopy{{Name: "d", ID: id("d"), Index: 7, Live: true}}}, nil
 }
 
 // lockStore is a store that can list the locks of a session.
@@ -110,12 +111,12 @@ type browser struct {
 	store  *memory.Store
 }
 
-func open(t *testing.T, admin backend.Admin) *browser {
+func open(t *testing.T, admin ringadmin.Admin) *browser {
 	store := memory.New(backend.DefaultLimits())
 	return serve(t, admin, store, lockStore{store})
 }
 
-func serve(t *testing.T, admin backend.Admin, store *memory.Store, seen backend.Backend) *browser {
+func serve(t *testing.T, admin ringadmin.Admin, store *memory.Store, seen backend.Backend) *browser {
 	api := httpapi.New(httpapi.Config{Backend: seen, Admin: admin, Recent: busy})
 	jar, err := cookiejar.New(nil)
 	require.NoError(t, err)
@@ -387,19 +388,19 @@ func TestPagesNameTheRing(t *testing.T) {
 // scheduled is a ring with the given snapshot schedules.
 type scheduled struct {
 	three
-	schedules  []backend.SnapshotSchedule
-	increments *backend.IncrementStatus
+	schedules  []ringadmin.SnapshotSchedule
+	increments *ringadmin.IncrementStatus
 }
 
-func (a scheduled) Status(ctx context.Context) (*backend.Status, error) {
+func (a scheduled) Status(ctx context.Context) (*ringadmin.Status, error) {
 	s, err := a.three.Status(ctx)
 	s.Snapshots, s.Increments = &a.schedules, a.increments
 	return s, err
 }
 
 func TestBackupsSayWhyANodeSavesNothing(t *testing.T) {
-	page := open(t, scheduled{schedules: []backend.SnapshotSchedule{
-		{Name: "a", Last: backend.SavedSnapshot{Time: time.Now()}}, {Name: "d", Standby: true}, {Name: "c", FoundEmpty: time.Now()},
+	page := open(t, scheduled{schedules: []ringadmin.SnapshotSchedule{
+		{Name: "a", Last: ringadmin.SavedSnapshot{Time: time.Now()}}, {Name: "d", Standby: true}, {Name: "c", FoundEmpty: time.Now()},
 		{Name: "b", Standby: true},
 	}}).get("/ui/backups", 200)
 	require.Regexp(t, `(?s)>on schedule<.*>standing by<.*>waiting for the first key<.*>down<`, page)
@@ -407,8 +408,8 @@ func TestBackupsSayWhyANodeSavesNothing(t *testing.T) {
 }
 
 func TestBackupsHeadlineCountsIncrements(t *testing.T) {
-	ring := scheduled{schedules: []backend.SnapshotSchedule{{Name: "a", Last: backend.SavedSnapshot{Time: time.Now().Add(-time.Hour)}}}}
-	ring.increments = &backend.IncrementStatus{Through: time.Now(), UnsavedSeconds: 4}
+	ring := scheduled{schedules: []ringadmin.SnapshotSchedule{{Name: "a", Last: ringadmin.SavedSnapshot{Time: time.Now().Add(-time.Hour)}}}}
+	ring.increments = &ringadmin.IncrementStatus{Through: time.Now(), UnsavedSeconds: 4}
 	require.Contains(t, open(t, ring).get("/ui/backups", 200), "<h1>All writes older than 4 seconds are saved.")
 	ring.increments.Overdue = true
 	require.Contains(t, open(t, ring).get("/ui/backups", 200), "<h1>The last snapshot was saved")

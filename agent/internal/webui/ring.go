@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // owner is one owner of a key, numbered in the order of the key's points.
@@ -75,7 +75,7 @@ func (r *ringView) AnyDown() bool { return slices.ContainsFunc(r.Members, (*memb
 
 // setOwners records the key's owners. If the ring is too large for one circle per member and is not drawn
 // by zone, it gives each owner its own circle.
-func (r *ringView) setOwners(found *backend.Location) {
+func (r *ringView) setOwners(found *ringadmin.Location) {
 	newest, singleCircle := uint64(0), r.singleCircle()
 	owns := map[string]*member{}
 	for _, m := range r.Members {
@@ -85,7 +85,7 @@ func (r *ringView) setOwners(found *backend.Location) {
 		newest = max(newest, o.Index)
 		r.Exists = r.Exists || o.Live
 	}
-	one := func(o *backend.OwnerCopy, number int) owner {
+	one := func(o *ringadmin.OwnerCopy, number int) owner {
 		own := owner{In: owns[o.ID], Number: number, Name: o.Name, Zone: o.Zone, Newest: o.Error == "" && o.Index == newest && newest > 0}
 		switch {
 		case o.Error != "" && own.In != nil && own.In.Down():

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -19,10 +19,10 @@ type zoned struct {
 	downZone       string
 }
 
-func (a zoned) ringMembers() (all []backend.RingMember) {
+func (a zoned) ringMembers() (all []ringadmin.RingMember) {
 	for i := range a.members {
 		name := fmt.Sprint("m", i)
-		m := backend.RingMember{Name: name, ID: id(name), Zone: fmt.Sprint("z", i%a.zones), State: "alive", Tokens: 8}
+		m := ringadmin.RingMember{Name: name, ID: id(name), Zone: fmt.Sprint("z", i%a.zones), State: "alive", Tokens: 8}
 		if m.Zone == a.downZone {
 			m.State = "dead"
 		}
@@ -31,33 +31,33 @@ func (a zoned) ringMembers() (all []backend.RingMember) {
 	return all
 }
 
-func (a zoned) Status(context.Context) (*backend.Status, error) {
+func (a zoned) Status(context.Context) (*ringadmin.Status, error) {
 	mayFail, anyZone := 2, a.downZone == ""
-	var zones []backend.ZoneStatus
+	var zones []ringadmin.ZoneStatus
 	for i := range a.zones {
-		z := backend.ZoneStatus{Name: fmt.Sprint("z", i), Alive: a.members / a.zones, Members: a.members / a.zones, MayFail: anyZone}
+		z := ringadmin.ZoneStatus{Name: fmt.Sprint("z", i), Alive: a.members / a.zones, Members: a.members / a.zones, MayFail: anyZone}
 		if z.Name == a.downZone {
 			z.Alive, z.MayFail, mayFail = 0, true, 0
 		}
 		zones = append(zones, z)
 	}
-	s := &backend.Status{Name: "m0", State: "serving", RingID: "r", Quorum: true, MayFail: &mayFail, Zones: &zones, ZoneMayFail: &anyZone}
+	s := &ringadmin.Status{Name: "m0", State: "serving", RingID: "r", Quorum: true, MayFail: &mayFail, Zones: &zones, ZoneMayFail: &anyZone}
 	problem.AddTo(s, []problem.Problem{problem.ZoneUnset.New("m4 has no setting")})
 	return s, nil
 }
 
-func (a zoned) Ring(context.Context) (*backend.Ring, error) {
-	return &backend.Ring{RingID: "r", Replicas: 5, Copies: 5, Members: a.ringMembers()}, nil
+func (a zoned) Ring(context.Context) (*ringadmin.Ring, error) {
+	return &ringadmin.Ring{RingID: "r", Replicas: 5, Copies: 5, Members: a.ringMembers()}, nil
 }
 
-func (a zoned) Members(context.Context) ([]backend.Member, error) {
-	return []backend.Member{{Name: "m0", ID: id("m0"), Zone: "elsewhere", State: "alive"}}, nil
+func (a zoned) Members(context.Context) ([]ringadmin.Member, error) {
+	return []ringadmin.Member{{Name: "m0", ID: id("m0"), Zone: "elsewhere", State: "alive"}}, nil
 }
 
-func (a zoned) Locate(_ context.Context, key string) (*backend.Location, error) {
-	found := &backend.Location{Key: key}
+func (a zoned) Locate(_ context.Context, key string) (*ringadmin.Location, error) {
+	found := &ringadmin.Location{Key: key}
 	for _, m := range a.ringMembers()[:5] {
-		found.Owners = append(found.Owners, backend.OwnerCopy{Name: m.Name, ID: m.ID, Zone: m.Zone, Index: 7, Live: true})
+		found.Owners = append(found.Owners, ringadmin.OwnerCopy{Name: m.Name, ID: m.ID, Zone: m.Zone, Index: 7, Live: true})
 	}
 	return found, nil
 }

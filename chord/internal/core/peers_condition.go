@@ -10,7 +10,7 @@ import (
 // A Condition is what is wrong with a member. Its text appears in status and metrics.
 type Condition string
 
-// The conditions are documented at backend.MemberCondition.
+// The conditions are documented at ringadmin.MemberCondition.
 const (
 	Healthy     Condition = ""
 	Down        Condition = "down"

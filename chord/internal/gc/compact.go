@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
@@ -13,8 +14,8 @@ import (
 // cutPoll is how often Compact checks whether the snapshots that it waits for have ended.
 const cutPoll = 100 * time.Millisecond
 
-// Compact implements backend.Compactor. It needs no quorum.
-func (c *Collector) Compact(ctx context.Context) (*backend.CompactReport, error) {
+// Compact implements ringadmin.Compactor. It needs no quorum.
+func (c *Collector) Compact(ctx context.Context) (*ringadmin.CompactReport, error) {
 	if c.core.Store == nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%q is a client and stores nothing; compact a member instead", c.core.Name)
 	}
@@ -36,7 +37,7 @@ func (c *Collector) Compact(ctx context.Context) (*backend.CompactReport, error)
 	if err != nil {
 		return nil, compactError(err)
 	}
-	report := &backend.CompactReport{Name: c.core.Name, BytesBefore: before.DiskBytes, BytesAfter: after.DiskBytes}
+	report := &ringadmin.CompactReport{Name: c.core.Name, BytesBefore: before.DiskBytes, BytesAfter: after.DiskBytes}
 	space := c.core.DiskSpace()
 	report.DiskFree, report.DiskTotal, report.Full = space.Free, space.Total, c.core.DiskFull()
 	c.core.Log.Info("compacted the data directory", "before", report.BytesBefore, "after", report.BytesAfter)

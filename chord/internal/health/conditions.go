@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -33,8 +33,8 @@ var conditionProblems = map[core.Condition]struct {
 	core.Slow:        {problem.MemberSlow, "%q is slow: its disk or link takes much longer than its distance explains. It still serves. Check its disk, network and load"},
 }
 
-// unhealthy returns the value of backend.Status.Unhealthy.
-func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []backend.MemberCondition) {
+// unhealthy returns the value of ringadmin.Status.Unhealthy.
+func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []ringadmin.MemberCondition) {
 	ownSkew, skews := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
 	slow, refused := mon.slow.atLeast(slowChecks), mon.refusedNodes()
 	for _, m := range conf.All() {
@@ -50,13 +50,13 @@ func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []ba
 		default:
 			continue
 		}
-		all = append(all, backend.MemberCondition{Name: m.Name, Condition: string(c)})
+		all = append(all, ringadmin.MemberCondition{Name: m.Name, Condition: string(c)})
 	}
-	slices.SortFunc(all, func(a, b backend.MemberCondition) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b ringadmin.MemberCondition) int { return strings.Compare(a.Name, b.Name) })
 	return slices.Compact(all) // a member and its replacement share a name
 }
 
-func memberProblems(unhealthy []backend.MemberCondition) (all []problem.Problem) {
+func memberProblems(unhealthy []ringadmin.MemberCondition) (all []problem.Problem) {
 	for _, m := range unhealthy {
 		if p, ok := conditionProblems[core.Condition(m.Condition)]; ok {
 			all = append(all, p.kind.About(m.Name, p.format, m.Name))
@@ -77,9 +77,9 @@ func (mon *Monitor) gossipOnlyMembers() (names []string) {
 
 // meshProblems gives a node without a ring the advice about unreachable members that it would get in a ring.
 func (mon *Monitor) meshProblems() []problem.Problem {
-	var unreachable []backend.MemberCondition
+	var unreachable []ringadmin.MemberCondition
 	for _, name := range mon.gossipOnly.atLeast(gossipOnlyChecks) {
-		unreachable = append(unreachable, backend.MemberCondition{Name: name, Condition: string(core.Unreachable)})
+		unreachable = append(unreachable, ringadmin.MemberCondition{Name: name, Condition: string(core.Unreachable)})
 	}
 	return memberProblems(unreachable)
 }

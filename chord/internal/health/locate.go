@@ -6,14 +6,14 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
-// Locate returns the owners of a key and the state of each owner's copy. See backend.Admin.
-func (mon *Monitor) Locate(ctx context.Context, key string) (*backend.Location, error) {
+// Locate returns the owners of a key and the state of each owner's copy. See ringadmin.Admin.
+func (mon *Monitor) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
 	if err := mon.core.Limits.CheckKey(key); err != nil {
 		return nil, err
 	}
@@ -21,7 +21,7 @@ func (mon *Monitor) Locate(ctx context.Context, key string) (*backend.Location, 
 	if err != nil {
 		return nil, err
 	}
-	loc := &backend.Location{Key: key}
+	loc := &ringadmin.Location{Key: key}
 	for _, p := range ring.Hashes(key) {
 		loc.Points = append(loc.Points, p.Hex())
 	}
@@ -33,7 +33,7 @@ func (mon *Monitor) Locate(ctx context.Context, key string) (*backend.Location, 
 			owners = append(owners, m)
 		}
 	}
-	copies := make([]backend.OwnerCopy, len(owners))
+	copies := make([]ringadmin.OwnerCopy, len(owners))
 	states := mon.gossipStates()
 	var wg sync.WaitGroup
 	for i, m := range owners {
@@ -45,10 +45,10 @@ func (mon *Monitor) Locate(ctx context.Context, key string) (*backend.Location, 
 }
 
 // inspect asks one owner for the state of its copy of key.
-func (mon *Monitor) inspect(ctx context.Context, key string, m ring.Member, state string) backend.OwnerCopy {
+func (mon *Monitor) inspect(ctx context.Context, key string, m ring.Member, state string) ringadmin.OwnerCopy {
 	ctx, cancel := context.WithTimeout(ctx, core.InspectTimeout)
 	defer cancel()
-	c := backend.OwnerCopy{Name: m.Name, ID: m.ID.String(), Zone: m.Zone, State: state}
+	c := ringadmin.OwnerCopy{Name: m.Name, ID: m.ID.String(), Zone: m.Zone, State: state}
 	reply := &InspectReply{}
 	var err error
 	if m.ID == mon.core.ID {

@@ -3,7 +3,7 @@ package health
 import (
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
@@ -83,7 +83,7 @@ func (l liveness) tooFew(side *ring.Side) bool {
 
 // affectedKeys says which keys have lost their quorum.
 func (l liveness) affectedKeys(conf *ring.Configuration) string {
-	return verdict.LostKeys(&backend.Status{AllUnavailable: l.allUnavailable(conf)})
+	return verdict.LostKeys(&ringadmin.Status{AllUnavailable: l.allUnavailable(conf)})
 }
 
 // needsDamaged reports whether some quorums exist only if members with damaged data count.
@@ -115,7 +115,7 @@ func namesWithout(members []ring.Member, property func(ring.Member) bool) (names
 }
 
 // report sets the fields of s that say whether all keys are available and what else may fail.
-func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
+func (l liveness) report(conf *ring.Configuration, s *ringadmin.Status) {
 	s.Quorum = l.hasQuorum(conf)
 	s.AllUnavailable = l.allUnavailable(conf)
 	s.NeedsDamaged = l.needsDamaged(conf)
@@ -125,7 +125,7 @@ func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
 	}
 	s.MayFail = &mayFail
 	if zones := l.zones(conf); zones != nil {
-		anyZone := !slices.ContainsFunc(zones, func(z backend.ZoneStatus) bool { return !z.MayFail })
+		anyZone := !slices.ContainsFunc(zones, func(z ringadmin.ZoneStatus) bool { return !z.MayFail })
 		s.Zones, s.ZoneMayFail = &zones, &anyZone
 	}
 }
@@ -152,14 +152,14 @@ func (l liveness) margin(side *ring.Side) int {
 }
 
 // zones describes the zones of the new side, or returns nil if it has none.
-func (l liveness) zones(conf *ring.Configuration) (all []backend.ZoneStatus) {
+func (l liveness) zones(conf *ring.Configuration) (all []ringadmin.ZoneStatus) {
 	if !conf.New.HasZones() {
 		return nil
 	}
 	// During a change a member fails with its new zone, whatever zone the old side records for it.
 	zoneOf := zonesByMember(conf.Sides()...)
 	for _, z := range conf.New.Zones() {
-		status := backend.ZoneStatus{Name: z.Name, Members: len(z.Members)}
+		status := ringadmin.ZoneStatus{Name: z.Name, Members: len(z.Members)}
 		for _, m := range z.Members {
 			if l.alive(m) {
 				status.Alive++

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -67,7 +67,7 @@ func TestReport(t *testing.T) {
 		{"a member moves to a zone that had its share", changing("aabbcc", "aaabcc"), nil, nil, true, 2, "bc"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var s backend.Status
+			var s ringadmin.Status
 			liveness{down: memberSet(c.down...), failed: memberSet(c.stalled...)}.report(c.conf, &s)
 			require.Equal(t, c.quorum, s.Quorum)
 			require.Equal(t, c.mayFail, *s.MayFail)
@@ -87,10 +87,10 @@ func TestReport(t *testing.T) {
 func TestReportWithoutZones(t *testing.T) {
 	members := []int{0, 1, 2, 3, 4, 5}
 	for down := range members {
-		var s backend.Status
+		var s ringadmin.Status
 		liveness{down: memberSet(members[:down]...)}.report(layout("-------"), &s)
 		mayFail := 2 - down
-		require.Equal(t, backend.Status{Quorum: mayFail >= 0, AllUnavailable: down == 5, MayFail: &mayFail}, s)
+		require.Equal(t, ringadmin.Status{Quorum: mayFail >= 0, AllUnavailable: down == 5, MayFail: &mayFail}, s)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
@@ -21,7 +21,7 @@ type Replica interface {
 type Repairer interface {
 	DamageProblem() string
 	Dropped(conf *ring.Configuration) (count int, names string)
-	Status() *backend.RepairStatus
+	Status() *ringadmin.RepairStatus
 }
 
 // Reconfigurer is the part of membership.Reconfigurer that this package uses.
@@ -33,7 +33,7 @@ type Reconfigurer interface {
 	Leaving() bool
 	ReapAfter(conf *ring.Configuration) time.Duration
 	RequestProgress(ctx context.Context, conf *ring.Configuration, with []byte) map[ring.ID]*membership.ProgressReply
-	UnconfirmedChange() *backend.ZoneChange
+	UnconfirmedChange() *ringadmin.ZoneChange
 	UpgradeBlockers(conf *ring.Configuration) string
 	WaitingFor() string
 }

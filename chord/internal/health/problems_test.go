@@ -6,12 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 func TestDescribeDownMembers(t *testing.T) {
-	messages := func(all []problem.Problem) []string { return problem.Messages(all, backend.SeverityProblem) }
+	messages := func(all []problem.Problem) []string { return problem.Messages(all, ringadmin.SeverityProblem) }
 	require.Equal(t, []string{
 		"in-memory members down: b. Their copies are lost and the ring will soon remove them; if restarted, they join as new members",
 		"members down: a, c. Restart them, or the ring will remove them after 10m0s of downtime",

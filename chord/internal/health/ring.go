@@ -7,21 +7,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // Ring describes the ring and its members. During a ring change it also asks the members for their
-// progress. See backend.Admin.
-func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
+// progress. See ringadmin.Admin.
+func (mon *Monitor) Ring(ctx context.Context) (*ringadmin.Ring, error) {
 	st, err := mon.core.WaitReady(ctx, "")
 	if err != nil {
 		return nil, err
 	}
 	conf := st.Placement.Configuration()
-	r := &backend.Ring{RingID: string(conf.RingID), Epoch: conf.Epoch, Joint: conf.Joint(), Replicas: conf.New.Replicas, Level: conf.Level, Upgrade: mon.membership.UpgradeBlockers(conf), Change: mon.membership.WaitingFor()}
+	r := &ringadmin.Ring{RingID: string(conf.RingID), Epoch: conf.Epoch, Joint: conf.Joint(), Replicas: conf.New.Replicas, Level: conf.Level, Upgrade: mon.membership.UpgradeBlockers(conf), Change: mon.membership.WaitingFor()}
 	if r.Upgrade == "" && conf.Level < mon.core.Level {
 		r.Upgrade = fmt.Sprintf("level %d follows shortly, unless another member sets max_ring_level", conf.Level+1)
 	}
@@ -40,7 +40,7 @@ func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
 		replies = mon.membership.RequestProgress(ctx, conf, nil)
 	}
 	for _, m := range conf.All() {
-		member := backend.RingMember{Name: m.Name, ID: m.ID.String(), Zone: zones[m.ID], State: states.of(m.ID), Addr: cmp.Or(addrs[m.ID], m.Addr), Tokens: m.Tokens, Share: share[m.ID]}
+		member := ringadmin.RingMember{Name: m.Name, ID: m.ID.String(), Zone: zones[m.ID], State: states.of(m.ID), Addr: cmp.Or(addrs[m.ID], m.Addr), Tokens: m.Tokens, Share: share[m.ID]}
 		switch {
 		case !conf.New.Has(m.ID):
 			member.Change = "leaves"
@@ -59,7 +59,7 @@ func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
 		}
 		r.Members = append(r.Members, member)
 	}
-	slices.SortFunc(r.Members, func(a, b backend.RingMember) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(r.Members, func(a, b ringadmin.RingMember) int { return strings.Compare(a.ID, b.ID) })
 	return r, nil
 }
 

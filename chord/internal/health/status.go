@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -13,8 +13,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
-// Status reports the state of this node and its view of the ring. See backend.Admin.
-func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
+// Status reports the state of this node and its view of the ring. See ringadmin.Admin.
+func (mon *Monitor) Status(ctx context.Context) (*ringadmin.Status, error) {
 	s := mon.Health()
 	if mon.core.Store == nil {
 		return s, nil
@@ -32,9 +32,9 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 }
 
 // Health is Status without the fields that describe the store.
-func (mon *Monitor) Health() *backend.Status {
+func (mon *Monitor) Health() *ringadmin.Status {
 	reason, failed := mon.core.Readiness()
-	s := &backend.Status{
+	s := &ringadmin.Status{
 		Name: mon.core.Name, ID: mon.core.ID.String(), Version: mon.opts.Version, Role: string(mon.core.Role), Zone: mon.core.Zone, State: "serving", Reason: reason,
 		UptimeSeconds: mon.core.Uptime().Seconds(), HTTPAddr: mon.currentHTTPAddr(), DataDir: mon.core.DataDir, RingName: mon.opts.RingName,
 		GossipAddr: mon.core.Gossip.Self().GossipAddr, MeshAddr: mon.core.Mesh.Advertised(), PeersConnected: len(mon.core.Mesh.RoutingTable()),
@@ -83,7 +83,7 @@ func (mon *Monitor) Health() *backend.Status {
 			s.NotReady = mon.notReady(conf, live)
 		}
 	} else if s.State == "starting" && mon.core.Gossip.Self().Returning {
-		s.Unhealthy = &[]backend.MemberCondition{{Name: s.Name, Condition: string(core.Rejoining)}}
+		s.Unhealthy = &[]ringadmin.MemberCondition{{Name: s.Name, Condition: string(core.Rejoining)}}
 	}
 	if failed == nil {
 		problem.AddTo(s, mon.Problems(st))
@@ -94,7 +94,7 @@ func (mon *Monitor) Health() *backend.Status {
 	return s
 }
 
-// notReady returns the value of backend.Status.NotReady. Callers without a token see it.
+// notReady returns the value of ringadmin.Status.NotReady. Callers without a token see it.
 func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 	switch {
 	case conf.BeingForced(), halted(conf) && standby.Parse(conf.Restoring) == nil: // A standby is meant to be closed.
@@ -123,16 +123,16 @@ func (mon *Monitor) HasQuorum() bool {
 	return mon.liveness(conf).hasQuorum(conf)
 }
 
-// Members lists the nodes that gossip knows, including clients. See backend.Admin.
-func (mon *Monitor) Members(ctx context.Context) ([]backend.Member, error) {
+// Members lists the nodes that gossip knows, including clients. See ringadmin.Admin.
+func (mon *Monitor) Members(ctx context.Context) ([]ringadmin.Member, error) {
 	nodes := mon.core.Gossip.Members()
 	var inRing map[ring.ID]string
 	if st := mon.core.State(); st != nil {
 		inRing = zonesByMember(st.Placement.Configuration().Sides()...)
 	}
-	members := make([]backend.Member, len(nodes))
+	members := make([]ringadmin.Member, len(nodes))
 	for i, g := range nodes {
-		members[i] = backend.Member{
+		members[i] = ringadmin.Member{
 			Name: g.Name, ID: g.ID.String(), Role: g.Role, Zone: cmp.Or(g.Zone, inRing[g.ID]), State: g.State.String(),
 			GossipAddr: g.GossipAddr, MeshAddr: g.MeshAddr, HTTPAddr: g.HTTPAddr, Version: g.Version,
 		}
@@ -160,12 +160,12 @@ func (s memberStates) of(id ring.ID) string {
 
 // Statuses requests the status of every member and returns the replies by member ID. It omits members that
 // do not answer in time or whose version does not support the request.
-func (mon *Monitor) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
+func (mon *Monitor) Statuses(ctx context.Context) (map[string]*ringadmin.Status, error) {
 	return mon.askMembers(ctx, &StatusRequest{})
 }
 
 // Disks is like Statuses, but asks as StatusRequest.Disk describes.
-func (mon *Monitor) Disks(ctx context.Context) (map[string]*backend.Status, error) {
+func (mon *Monitor) Disks(ctx context.Context) (map[string]*ringadmin.Status, error) {
 	return mon.askMembers(ctx, &StatusRequest{Disk: true})
 }
 
@@ -176,7 +176,7 @@ type StatusRequest struct {
 	Disk bool `codec:",omitempty"`
 }
 
-func (mon *Monitor) onStatus(ctx context.Context, req *StatusRequest) (*backend.Status, error) {
+func (mon *Monitor) onStatus(ctx context.Context, req *StatusRequest) (*ringadmin.Status, error) {
 	if !req.Disk || mon.core.Store == nil || mon.core.Store.Reading() >= checkInterval { // measuring would hang as well
 		return mon.Status(ctx)
 	}
@@ -187,7 +187,7 @@ func (mon *Monitor) onStatus(ctx context.Context, req *StatusRequest) (*backend.
 	return s, err
 }
 
-func (mon *Monitor) askMembers(ctx context.Context, req *StatusRequest) (map[string]*backend.Status, error) {
+func (mon *Monitor) askMembers(ctx context.Context, req *StatusRequest) (map[string]*ringadmin.Status, error) {
 	st, err := mon.core.WaitReady(ctx, "")
 	if err != nil {
 		return nil, err
@@ -198,8 +198,8 @@ func (mon *Monitor) askMembers(ctx context.Context, req *StatusRequest) (map[str
 			ids = append(ids, m.ID)
 		}
 	}
-	all := map[string]*backend.Status{}
-	for id, s := range core.CallEach(ctx, ids, core.InspectTimeout, func(ctx context.Context, id ring.ID) (*backend.Status, error) {
+	all := map[string]*ringadmin.Status{}
+	for id, s := range core.CallEach(ctx, ids, core.InspectTimeout, func(ctx context.Context, id ring.ID) (*ringadmin.Status, error) {
 		return core.Call(ctx, mon.core, id.Node(), core.CallStatus, req, mon.onStatus)
 	}) {
 		all[id.String()] = s

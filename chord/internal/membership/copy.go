@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
@@ -350,9 +350,9 @@ func (s *keyCopier) reportWork() uint64 {
 }
 
 // progress returns the copy's progress and, if it is blocked, the reason.
-func (s *keyCopier) progress() (p backend.SyncProgress, held string) {
+func (s *keyCopier) progress() (p ringadmin.SyncProgress, held string) {
 	took := time.Since(s.started).Seconds()
-	p = backend.SyncProgress{Keys: s.keys.Load(), Bytes: s.bytes.Load(), SecondsLeft: -1}
+	p = ringadmin.SyncProgress{Keys: s.keys.Load(), Bytes: s.bytes.Load(), SecondsLeft: -1}
 	if took > 0 {
 		p.Rate = float64(p.Bytes) / took
 	}

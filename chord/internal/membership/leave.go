@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -17,7 +18,7 @@ import (
 const propagationTimeout = 5 * time.Second
 
 // Leave removes this member from the ring, and returns once the others have copied its keys and can do
-// without it. See backend.Admin.
+// without it. See ringadmin.Admin.
 func (r *Reconfigurer) Leave(ctx context.Context) error {
 	if _, err := r.core.WaitReady(ctx, ""); err != nil {
 		return err
@@ -109,8 +110,8 @@ func (r *Reconfigurer) changeWaitError(err error, then string) error {
 	return &backend.Error{Code: backend.UnknownOutcome, Message: fmt.Sprintf("timed out waiting for the ring change: %s; %s", why, then), Cause: err}
 }
 
-// Remove removes members that are down from the ring, by force if req says so. See backend.Admin.
-func (r *Reconfigurer) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+// Remove removes members that are down from the ring, by force if req says so. See ringadmin.Admin.
+func (r *Reconfigurer) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	st, err := r.core.WaitReady(ctx, "")
 	if err != nil {
 		return nil, err
@@ -129,7 +130,7 @@ func (r *Reconfigurer) Remove(ctx context.Context, req backend.RemoveRequest) (*
 	if req.Force {
 		drop = r.addDownLeavers(conf, drop)
 	}
-	report := &backend.RemoveReport{Survivors: conf.Force(drop).Names()}
+	report := &ringadmin.RemoveReport{Survivors: conf.Force(drop).Names()}
 	if len(report.Survivors) == 0 {
 		return nil, backend.Errorf(backend.Invalid, "", "cannot remove all members of the ring")
 	}

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
@@ -24,7 +24,7 @@ var withFences = []byte{1}
 type ProgressReply struct {
 	Epoch  uint64
 	Synced bool
-	Sync   backend.SyncProgress
+	Sync   ringadmin.SyncProgress
 	// Work increases as long as the copy makes progress.
 	Work uint64
 	// Held is the reason why the copy is blocked, if it is.
@@ -50,7 +50,7 @@ type ProgressReply struct {
 	Zone string `codec:",omitempty"`
 	// Stopping is set once the member has begun to stop.
 	Stopping bool `codec:",omitempty"`
-	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
+	// Unconfirmed is the change that waits for the operator at the member: a ringadmin.ZoneChange, as JSON.
 	Unconfirmed []byte `codec:",omitempty"`
 }
 

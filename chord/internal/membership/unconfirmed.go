@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -20,12 +20,12 @@ const unconfirmedPollInterval = 3 * time.Second
 type unconfirmedPoll struct {
 	epoch  uint64
 	at     time.Time
-	change *backend.ZoneChange // nil if none is waiting, or no member answered
+	change *ringadmin.ZoneChange // nil if none is waiting, or no member answered
 }
 
 // UnconfirmedChange returns the change that waits for the operator, or nil. It does not block, so on a client
 // the result may be a few seconds old.
-func (r *Reconfigurer) UnconfirmedChange() *backend.ZoneChange {
+func (r *Reconfigurer) UnconfirmedChange() *ringadmin.ZoneChange {
 	if p := r.polled.Load(); p != nil && p.epoch == r.core.State().Placement.Configuration().Epoch {
 		return p.change
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -378,8 +378,8 @@ func (r *Repairer) count(what string, n int) {
 }
 
 // Status reports the progress of anti-entropy.
-func (r *Repairer) Status() *backend.RepairStatus {
-	s := &backend.RepairStatus{Received: r.received.Load(), Given: r.given.Load(), LastSeconds: -1}
+func (r *Repairer) Status() *ringadmin.RepairStatus {
+	s := &ringadmin.RepairStatus{Received: r.received.Load(), Given: r.given.Load(), LastSeconds: -1}
 	st := r.core.State()
 	r.mu.Lock()
 	defer r.mu.Unlock()

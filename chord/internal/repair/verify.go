@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
@@ -70,8 +71,8 @@ func (f *finding) lagging() bool {
 func anyLagging(findings []*finding) bool { return slices.ContainsFunc(findings, (*finding).lagging) }
 
 // Verify compares the owners' copies for one page of keys, and repairs them if q asks for it. See
-// backend.Admin.
-func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+// ringadmin.Admin.
+func (r *Repairer) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 	if q.Limit < 0 {
 		return nil, backend.Errorf(backend.Invalid, "", "limit: got %d; must be between 1 and %d, or 0 for %d", q.Limit, verifyLimit, verifyLimit)
 	}
@@ -84,7 +85,7 @@ func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.
 	}
 	ctx, cancel := core.WithDeadline(ctx)
 	defer cancel()
-	var disks []backend.DiskReport
+	var disks []ringadmin.DiskReport
 	if q.After == "" {
 		disks = r.verifyDisks(ctx, true)
 	}
@@ -99,7 +100,7 @@ func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.
 	if s.more {
 		v.upTo = s.next
 	}
-	page := &backend.VerifyPage{Keys: s.keys, Internal: s.internal, More: s.more}
+	page := &ringadmin.VerifyPage{Keys: s.keys, Internal: s.internal, More: s.more}
 	if s.more {
 		page.Next = s.next
 	}
@@ -144,8 +145,8 @@ func countLagging(findings []*finding) (n int) {
 }
 
 // problem converts the finding for the report.
-func (f *finding) problem(s *survey, repaired bool, failed string) backend.KeyProblem {
-	p := backend.KeyProblem{Key: f.key, Copies: f.copies, Owners: f.owners}
+func (f *finding) problem(s *survey, repaired bool, failed string) ringadmin.KeyProblem {
+	p := ringadmin.KeyProblem{Key: f.key, Copies: f.copies, Owners: f.owners}
 	for _, l := range f.lags {
 		switch {
 		case l.silent:

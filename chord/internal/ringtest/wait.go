@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // Timeout is how long a test waits for anything.
@@ -69,7 +70,7 @@ func AwaitChange(ctx context.Context, w backend.Watcher, q backend.WatchQuery) (
 
 // Repairer is the part of repair.Repairer that AwaitCompared and SuspendRepair use.
 type Repairer interface {
-	Status() *backend.RepairStatus
+	Status() *ringadmin.RepairStatus
 	Reschedule(due time.Time)
 	Suspend() (idle bool)
 }

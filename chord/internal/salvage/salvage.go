@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -23,7 +23,7 @@ type Finding struct {
 	Subject, Problem string
 }
 
-// salvager reads the directories of one ring. It implements backend.Instance.
+// salvager reads the directories of one ring. It implements ringadmin.Instance.
 type salvager struct {
 	dirs []*directory
 	// conf is the newest configuration. It and placement are nil if no directory has one left.
@@ -77,9 +77,9 @@ func withACLState(records []*jsonl.Entry) []*jsonl.Entry {
 func (s *salvager) At() time.Time { return s.at }
 
 // Each reports doubts only in the pass with values, which a snapshot makes once.
-func (s *salvager) Each(prefix string, values bool, take func(*backend.InstantEntry) error) error {
+func (s *salvager) Each(prefix string, values bool, take func(*ringadmin.InstantEntry) error) error {
 	return s.eachValue(max(prefix, ringkeys.FirstHostKey), prefixEnd(prefix), values, func(key string, v *register.Value) error {
-		e := &backend.InstantEntry{Size: len(v.Data), Fleeting: v.Holder() != "" && v.Delete}
+		e := &ringadmin.InstantEntry{Size: len(v.Data), Fleeting: v.Holder() != "" && v.Delete}
 		if e.Key, e.Flags, e.ExpiresAfter = key, v.Flags, v.Expires; values {
 			e.Value = v.Data
 		}

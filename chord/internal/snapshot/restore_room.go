@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
@@ -17,7 +18,7 @@ const keyOverhead = 100
 
 // checkRoom returns an error if some of a snapshot's keys would find no quorum of owners with room, even after the
 // ring's keys have been deleted.
-func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions) error {
+func (s *Snapshotter) checkRoom(ctx context.Context, opts ringadmin.RestoreOptions) error {
 	statuses, err := s.health.Disks(ctx)
 	if err != nil {
 		return err
@@ -48,7 +49,7 @@ func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions
 }
 
 // missingSpace returns how much more space a member needs to replace its data with tables of the given size.
-func missingSpace(s *backend.Status, tables uint64) uint64 {
+func missingSpace(s *ringadmin.Status, tables uint64) uint64 {
 	if s.DiskTotal == 0 { // It cannot measure its disk, or its memory.
 		return 0
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
@@ -46,7 +46,7 @@ type Reconfigurer interface {
 
 // Monitor is the part of health.Monitor that this package uses.
 type Monitor interface {
-	Disks(ctx context.Context) (map[string]*backend.Status, error)
+	Disks(ctx context.Context) (map[string]*ringadmin.Status, error)
 }
 
 // Snapshotter reads the ring at a consistent cut, and restores snapshots.

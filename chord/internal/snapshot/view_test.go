@@ -9,11 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // One shard is waiting for the disk when the member is asked to pause. The pause still ends on time for the
@@ -73,7 +75,7 @@ func TestSpareViewsAreKeptAlive(t *testing.T) {
 			for _, timer := range timers {
 				timer.Stop() // renewing the view starts it again
 				ringtest.Eventually(t, func() bool {
-					require.NoError(t, at.Each("", true, func(*backend.InstantEntry) error { return nil }))
+					require.NoError(t, at.Each("", true, func(*ringadmin.InstantEntry) error { return nil }))
 					return timer.Stop()
 				}, "the view was not renewed")
 			}
@@ -123,10 +125,10 @@ func TestListingsLeaveViewsForBackups(t *testing.T) {
 	var nest func(open int) error
 	nest = func(open int) error {
 		if open < admission.ExportViews {
-			return n.snapshot.ReadInstant(ctx, func(backend.Instance) error { return nest(open + 1) })
+			return n.snapshot.ReadInstant(ctx, func(ringadmin.Instance) error { return nest(open + 1) })
 		}
-		require.ErrorIs(t, n.snapshot.ListStream(ctx, "", false, func(backend.ListWalk) error { return nil }), backend.ErrNotReady)
-		return n.snapshot.ReadInstant(ctx, func(backend.Instance) error { return nil })
+		require.ErrorIs(t, n.snapshot.ListStream(ctx, "", false, func(extension.ListWalk) error { return nil }), backend.ErrNotReady)
+		return n.snapshot.ReadInstant(ctx, func(ringadmin.Instance) error { return nil })
 	}
 	require.NoError(t, nest(0))
 }
@@ -138,7 +140,7 @@ func TestCutWithoutQuorumNamesTheCause(t *testing.T) {
 	for _, n := range nodes[1:] {
 		require.NoError(t, n.Close())
 	}
-	err := nodes[0].snapshot.ListStream(ringtest.Within(t, ringtest.Timeout), "", false, func(backend.ListWalk) error { return nil })
+	err := nodes[0].snapshot.ListStream(ringtest.Within(t, ringtest.Timeout), "", false, func(extension.ListWalk) error { return nil })
 	require.ErrorIs(t, err, backend.ErrNotReady)
 	require.ErrorContains(t, err, "see chord-plugin status")
 }
@@ -151,12 +153,12 @@ func TestExportsLeaveViewsForBackups(t *testing.T) {
 	var nest func(open int) error
 	nest = func(open int) error {
 		if open < 4 {
-			return s.ReadInstant(export, func(backend.Instance) error { return nest(open + 1) })
+			return s.ReadInstant(export, func(ringadmin.Instance) error { return nest(open + 1) })
 		}
 		fifth := cutPlan{tries: 1, leave: admission.BackupViews}
 		require.ErrorIs(t, s.withCut(ctx, fifth, func(*ringCut) error { return nil }), admission.ErrViewsInUse)
-		return s.ReadInstant(ctx, func(backend.Instance) error {
-			return s.ReadInstant(ctx, func(backend.Instance) error { return nil })
+		return s.ReadInstant(ctx, func(ringadmin.Instance) error {
+			return s.ReadInstant(ctx, func(ringadmin.Instance) error { return nil })
 		})
 	}
 	require.NoError(t, nest(0))

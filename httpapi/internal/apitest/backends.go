@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // Scripted is a backend whose methods call the test's functions. An unset function panics, which net/http
@@ -87,19 +88,19 @@ type Restorer struct {
 	ReadErr error // if set, ends a read after the first key
 }
 
-func (w *Restorer) ReadInstant(_ context.Context, do func(at backend.Instance) error) error {
+func (w *Restorer) ReadInstant(_ context.Context, do func(at ringadmin.Instance) error) error {
 	return do(w)
 }
 
 func (w *Restorer) At() time.Time { return time.UnixMilli(1e12) }
 
-func (w *Restorer) Each(prefix string, values bool, take func(*backend.InstantEntry) error) error {
+func (w *Restorer) Each(prefix string, values bool, take func(*ringadmin.InstantEntry) error) error {
 	page, err := w.List(context.Background(), backend.ListQuery{Prefix: prefix, Values: true})
 	if err != nil {
 		return err
 	}
 	for _, it := range page.Items {
-		e := backend.InstantEntry{Entry: *it.Entry, Size: len(it.Entry.Value)}
+		e := ringadmin.InstantEntry{Entry: *it.Entry, Size: len(it.Entry.Value)}
 		if !values {
 			e.Value = nil
 		}
@@ -113,7 +114,7 @@ func (w *Restorer) Each(prefix string, values bool, take func(*backend.InstantEn
 	return nil
 }
 
-func (w *Restorer) Restore(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error) (n int, err error) {
+func (w *Restorer) Restore(ctx context.Context, opts ringadmin.RestoreOptions, entries func(take func(*backend.Entry) error) error) (n int, err error) {
 	page, err := w.List(ctx, backend.ListQuery{})
 	if err != nil || len(page.Items) > 0 && !opts.Replace {
 		return 0, errors.Join(err, backend.Errorf(backend.Invalid, "", "it holds keys"))

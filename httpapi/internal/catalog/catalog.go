@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -68,7 +68,7 @@ type Catalog []member
 
 // Catalog combines the given nodes with what their agents have announced. The index grows when a
 // service or check changes.
-func (r *Registry) Catalog(ctx context.Context, members []backend.Member) (Catalog, uint64, error) {
+func (r *Registry) Catalog(ctx context.Context, members []ringadmin.Member) (Catalog, uint64, error) {
 	known, index, err := r.announcements(ctx)
 	if err != nil {
 		return nil, 0, err

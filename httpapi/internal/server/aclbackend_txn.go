@@ -8,6 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // Txn rejects a transaction unless the caller may perform every operation. A get-tree is always allowed,
@@ -146,7 +147,7 @@ func narrowTrees(r *acl.Rights, limits backend.Limits, ops []backend.TxnOp) (nar
 // runTrees runs a transaction whose trees must fit into a response. Measuring them takes an extra listing,
 // so it first runs the transaction on the condition that they are small, if the backend supports that.
 func (g aclBackend) runTrees(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	if bounded, ok := g.inner.(backend.BoundedTransactional); ok {
+	if bounded, ok := g.inner.(extension.BoundedTransactional); ok {
 		trees := 0
 		for _, op := range ops {
 			if op.Verb == backend.VerbGetTree {

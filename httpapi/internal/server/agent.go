@@ -11,17 +11,18 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
 // HealthReporter mirrors httpapi.HealthReporter, which documents the method.
 type HealthReporter interface {
-	Health() *backend.Status
+	Health() *ringadmin.Status
 }
 
 // briefStatus returns the status for routes that need no token, and so must not cause work on the disk.
-func (h *Handler) briefStatus(ctx context.Context) (*backend.Status, error) {
+func (h *Handler) briefStatus(ctx context.Context) (*ringadmin.Status, error) {
 	if reporter, ok := h.cfg.Admin.(HealthReporter); ok {
 		return reporter.Health(), nil
 	}
@@ -78,7 +79,7 @@ func (h *Handler) self(w http.ResponseWriter, r *http.Request) error {
 			Datacenter: h.cfg.Datacenter, NodeName: name, NodeID: status.ID,
 			Server: status.Role == "member", Version: status.Version,
 		},
-		Member: wire.NewAgentMember(backend.Member{
+		Member: wire.NewAgentMember(ringadmin.Member{
 			Name: name, ID: status.ID, Role: status.Role, Zone: status.Zone, State: state, Version: status.Version,
 			GossipAddr: status.GossipAddr, MeshAddr: status.MeshAddr, HTTPAddr: status.HTTPAddr,
 		}),
@@ -130,16 +131,16 @@ type wireHealth struct {
 	State  string `json:"state"`
 	Reason string `json:"reason,omitempty"`
 	Quorum bool   `json:"quorum"`
-	// The remaining fields are as in backend.Status. Those that name members or zones are set only for a
+	// The remaining fields are as in ringadmin.Status. Those that name members or zones are set only for a
 	// caller that may read this agent.
-	MayFail     *int                  `json:"may_fail,omitempty"`
-	ZoneMayFail *bool                 `json:"zone_may_fail,omitempty"`
-	Zones       *[]backend.ZoneStatus `json:"zones,omitempty"`
-	Problems    *[]string             `json:"problems,omitempty"`
-	Warnings    *[]string             `json:"warnings,omitempty"`
-	Diagnostics *[]backend.Diagnostic `json:"diagnostics,omitempty"`
+	MayFail     *int                    `json:"may_fail,omitempty"`
+	ZoneMayFail *bool                   `json:"zone_may_fail,omitempty"`
+	Zones       *[]ringadmin.ZoneStatus `json:"zones,omitempty"`
+	Problems    *[]string               `json:"problems,omitempty"`
+	Warnings    *[]string               `json:"warnings,omitempty"`
+	Diagnostics *[]ringadmin.Diagnostic `json:"diagnostics,omitempty"`
 
-	Snapshots *[]backend.SnapshotSchedule `json:"snapshots,omitempty"`
+	Snapshots *[]ringadmin.SnapshotSchedule `json:"snapshots,omitempty"`
 }
 
 // healthTimeout bounds the wait for the ring's tokens in a health check, which must respond quickly.
@@ -223,7 +224,7 @@ func (h *Handler) recent(w http.ResponseWriter, r *http.Request) error {
 
 // compact handles POST /v1/agent/compact. It responds once this member's store has been compacted.
 func (h *Handler) compact(w http.ResponseWriter, r *http.Request) error {
-	compactor, ok := h.unchecked.(backend.Compactor)
+	compactor, ok := h.unchecked.(ringadmin.Compactor)
 	if !ok {
 		return backend.Errorf(backend.Invalid, "", "the backend of this agent has no store to compact")
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -49,7 +49,7 @@ func TestMembersInConsulsShape(t *testing.T) {
 	require.Contains(t, got.Body, `{"Name":"b","Addr":"::1","Port":7956,"Tags":{`)
 	statuses := map[string]int{}
 	for _, m := range []string{"alive", "suspect", "left", "dead", "new"} {
-		statuses[m] = wire.NewAgentMember(backend.Member{State: m}).Status
+		statuses[m] = wire.NewAgentMember(ringadmin.Member{State: m}).Status
 	}
 	require.Equal(t, map[string]int{"alive": 1, "suspect": 1, "left": 3, "dead": 4, "new": 0}, statuses)
 }
@@ -108,7 +108,7 @@ func TestHealthOfANodeThatDoesNotServe(t *testing.T) {
 func TestHealthOfANodeThatIsNotReady(t *testing.T) {
 	n, _, _ := serveWithACLs(t, nil)
 	n.admin.NodeStatus.NotReady = "copying"
-	n.admin.NodeStatus.Unhealthy = &[]backend.MemberCondition{{Name: "private", Condition: "slow"}}
+	n.admin.NodeStatus.Unhealthy = &[]ringadmin.MemberCondition{{Name: "private", Condition: "slow"}}
 	got := n.Send("GET", "/v1/health", "")
 	require.Equal(t, 503, got.Status)
 	require.Equal(t, `{"state":"serving","reason":"copying","quorum":true}`, got.Body)
@@ -121,7 +121,7 @@ func TestHealthWithAZoneDown(t *testing.T) {
 	mayFail, zoneMayFail := 0, false
 	s := &n.admin.NodeStatus
 	s.MayFail, s.ZoneMayFail = &mayFail, &zoneMayFail
-	s.Zones, s.Warnings = &[]backend.ZoneStatus{{Name: "b", Members: 3, MayFail: true}}, &[]string{"a warning"}
+	s.Zones, s.Warnings = &[]ringadmin.ZoneStatus{{Name: "b", Members: 3, MayFail: true}}, &[]string{"a warning"}
 	const public = `{"state":"serving","quorum":true,"may_fail":0,"zone_may_fail":false`
 	got := n.Send("GET", "/v1/health", "")
 	require.Equal(t, 200, got.Status)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -115,13 +116,13 @@ func (c *caller) recordMembers(ctx context.Context, names []string) {
 		c.recordChange(all)
 		return
 	}
-	var members []backend.RingMember
+	var members []ringadmin.RingMember
 	if ring, err := c.h.cfg.Admin.Ring(ctx); err == nil {
 		members = ring.Members
 	}
 	names = slices.Clone(names)
 	for i, name := range names {
-		if !slices.ContainsFunc(members, func(m backend.RingMember) bool { return m.Name == name || m.ID == name }) {
+		if !slices.ContainsFunc(members, func(m ringadmin.RingMember) bool { return m.Name == name || m.ID == name }) {
 			names[i] = acl.WithoutSecrets(name)
 		}
 	}

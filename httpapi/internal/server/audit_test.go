@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -108,12 +108,12 @@ func TestAuditTellsRequestsApart(t *testing.T) {
 
 // oneMemberAdmin is an Admin whose ring has one member with the given name.
 type oneMemberAdmin struct {
-	backend.Admin
+	ringadmin.Admin
 	name string
 }
 
-func (a oneMemberAdmin) Ring(context.Context) (*backend.Ring, error) {
-	return &backend.Ring{Members: []backend.RingMember{{Name: a.name}}}, nil
+func (a oneMemberAdmin) Ring(context.Context) (*ringadmin.Ring, error) {
+	return &ringadmin.Ring{Members: []ringadmin.RingMember{{Name: a.name}}}, nil
 }
 
 func TestAuditNamesATokenThatDeletesItself(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // getByState reads a key, and returns the index for the response; see blocking.Key. For a blocking query it
@@ -68,7 +69,7 @@ func (h *Handler) readKey(ctx context.Context, key string, opts backend.GetOptio
 // getWithIndex reads a key without checking any permission. For a missing key it returns the index of the
 // deletion, or 1 if that is unknown.
 func (h *Handler) getWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
-	if from, ok := h.unchecked.(backend.IndexGetter); ok {
+	if from, ok := h.unchecked.(extension.IndexGetter); ok {
 		return from.GetWithIndex(ctx, key, opts)
 	}
 	e, err := h.unchecked.Get(ctx, key, opts)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 )
 
@@ -44,8 +45,8 @@ func TestErrorsRoundTrip(t *testing.T) {
 		"Ring":      func() error { _, err := c.Ring(ctx); return err },
 		"Locate":    func() error { _, err := c.Locate(ctx, "k"); return err },
 		"Leave":     func() error { return c.Leave(ctx) },
-		"Remove":    func() error { _, err := c.Remove(ctx, backend.RemoveRequest{Names: []string{"b"}}); return err },
-		"Verify":    func() error { _, err := c.Verify(ctx, backend.VerifyQuery{}); return err },
+		"Remove":    func() error { _, err := c.Remove(ctx, ringadmin.RemoveRequest{Names: []string{"b"}}); return err },
+		"Verify":    func() error { _, err := c.Verify(ctx, ringadmin.VerifyQuery{}); return err },
 	}
 	samples := []backend.Error{
 		{},

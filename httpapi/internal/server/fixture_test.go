@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -48,7 +49,7 @@ func serve(t *testing.T, change func(*Config)) *node {
 // TestClient is the part of httpapi.Client that the server's tests use.
 type TestClient interface {
 	backend.Backend
-	backend.Admin
+	ringadmin.Admin
 	backend.Describer
 	backend.Watcher
 	backend.ChangeFeed

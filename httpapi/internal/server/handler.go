@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/catalog"
@@ -47,7 +48,7 @@ const (
 // Config mirrors httpapi.Config, which documents the fields.
 type Config struct {
 	Backend        backend.Backend
-	Admin          backend.Admin
+	Admin          ringadmin.Admin
 	Logger         hclog.Logger
 	Metrics        http.Handler
 	NodeName       string

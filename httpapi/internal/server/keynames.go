@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 )
 
@@ -27,14 +27,14 @@ func withheldNames(count int) string {
 }
 
 // hideDroppedKeys removes from a status the names that the caller may not see.
-func hideDroppedKeys(ctx context.Context, s *backend.Status) {
+func hideDroppedKeys(ctx context.Context, s *ringadmin.Status) {
 	if s.DroppedKeys != "" && !seesKeyNames(ctx) {
 		s.DroppedKeys = withheldNames(s.DroppedCount)
 	}
 }
 
 // hideUnreadableKeys is like hideDroppedKeys, for the report of a removal.
-func hideUnreadableKeys(ctx context.Context, report *backend.RemoveReport) {
+func hideUnreadableKeys(ctx context.Context, report *ringadmin.RemoveReport) {
 	if seesKeyNames(ctx) {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -19,8 +20,8 @@ func TestDamagedKeysAreNamedOnlyToReadersOfAllKeys(t *testing.T) {
 	n, root, changes := serveWithACLs(t, func(c *Config) {
 		admin := c.Admin.(*apitest.Admin)
 		admin.NodeStatus.DroppedCount, admin.NodeStatus.DroppedKeys = 2, names
-		admin.OnRemove = func(context.Context, backend.RemoveRequest) (*backend.RemoveReport, error) {
-			return &backend.RemoveReport{Unreadable: []backend.UnreadableKeys{{Member: "a", Count: 2, Keys: names}}}, nil
+		admin.OnRemove = func(context.Context, ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
+			return &ringadmin.RemoveReport{Unreadable: []ringadmin.UnreadableKeys{{Member: "a", Count: 2, Keys: names}}}, nil
 		}
 	})
 	const (

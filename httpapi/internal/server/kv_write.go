@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 const (
@@ -190,7 +191,7 @@ func (h *Handler) kvDelete(key string) handlerFunc {
 // the tree is small enough for a transaction and for the free disk space.
 func (h *Handler) deleteTree(ctx context.Context, prefix string, opts backend.DeleteOptions) error {
 	atomic, hasRoom := h.capabilities.Has(backend.CanTransact), true
-	if space, ok := h.unchecked.(backend.SpaceChecker); ok && atomic {
+	if space, ok := h.unchecked.(extension.SpaceChecker); ok && atomic {
 		var err error
 		hasRoom, err = space.HasRoomToRewrite(ctx, prefix)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // A long listing is read from a snapshot, and its items are never all in memory. Its index depends on every
@@ -61,8 +62,8 @@ func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, params wire.Que
 
 // streamer returns the backend if it can list from a snapshot and the caller may read everything
 // under the prefix, and nil otherwise.
-func (h *Handler) streamer(ctx context.Context, prefix string) backend.StreamLister {
-	from, ok := h.unchecked.(backend.StreamLister)
+func (h *Handler) streamer(ctx context.Context, prefix string) extension.StreamLister {
+	from, ok := h.unchecked.(extension.StreamLister)
 	if !ok {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (h *Handler) indexOfAll(q backend.ListQuery, s blocking.State) uint64 {
 var errInMemory = errors.New("the keys changed while they were listed")
 
 // stream responds with a listing from a snapshot. If it returns an error, nothing has been sent.
-func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.StreamLister, q backend.ListQuery) error {
+func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from extension.StreamLister, q backend.ListQuery) error {
 	if err := h.acquireListingSlot(r.Context(), q.Prefix); err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.St
 	began := time.Now()
 	var kept *spool
 	var sendErr error
-	err := from.ListStream(r.Context(), q.Prefix, q.Values, func(walk backend.ListWalk) error {
+	err := from.ListStream(r.Context(), q.Prefix, q.Values, func(walk extension.ListWalk) error {
 		kept = newSpool(h.maxBytes / longBytes)
 		made, err := render(kept, r, q, walk, nil)
 		if err = errors.Join(err, kept.compressor.Close()); err != nil {
@@ -118,14 +119,14 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.St
 
 // rendered summarizes a rendered listing.
 type rendered struct {
-	backend.ListWalked
+	extension.ListWalked
 	items, bytes int
 	sum          *blocking.Hasher
 }
 
 // render writes the response to q. It omits the end of the array if the walk fails, or if the result does
 // not match want.
-func render(w io.Writer, r *http.Request, q backend.ListQuery, walk backend.ListWalk, want *blocking.State) (made rendered, err error) {
+func render(w io.Writer, r *http.Request, q backend.ListQuery, walk extension.ListWalk, want *blocking.State) (made rendered, err error) {
 	made.sum = blocking.NewHasher()
 	out, folder := newItemWriter(w, r, q), backend.ListItem{Folded: true}
 	made.ListWalked, err = walk(func(it *backend.ListItem) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 )
 
 // streamingStore is a backend that lists from snapshots.
@@ -27,21 +28,21 @@ type streamingStore struct {
 
 func (*streamingStore) Ordered() bool { return false }
 
-func (s *streamingStore) ListStream(ctx context.Context, prefix string, values bool, do func(backend.ListWalk) error) error {
-	return do(func(take func(*backend.ListItem) error) (backend.ListWalked, error) {
+func (s *streamingStore) ListStream(ctx context.Context, prefix string, values bool, do func(extension.ListWalk) error) error {
+	return do(func(take func(*backend.ListItem) error) (extension.ListWalked, error) {
 		if walk := s.walks.Add(1); s.before != nil {
 			if err := s.before(walk); err != nil {
-				return backend.ListWalked{}, err
+				return extension.ListWalked{}, err
 			}
 		}
 		page, err := s.List(ctx, backend.ListQuery{Prefix: prefix, Values: values})
 		if err != nil {
-			return backend.ListWalked{}, err
+			return extension.ListWalked{}, err
 		}
 		for i := 0; i < len(page.Items) && err == nil; i++ {
 			err = take(&page.Items[i])
 		}
-		return backend.ListWalked{Index: page.Index, UnderWay: s.inProgress}, err
+		return extension.ListWalked{Index: page.Index, UnderWay: s.inProgress}, err
 	})
 }
 

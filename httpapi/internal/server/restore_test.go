@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -20,14 +21,14 @@ type restorable struct {
 	// begun, if not nil, is called when a restore begins.
 	begun func()
 	// opts are the options of the last restore.
-	opts backend.RestoreOptions
+	opts ringadmin.RestoreOptions
 }
 
-func (r *restorable) ReadInstant(ctx context.Context, do func(backend.Instance) error) error {
+func (r *restorable) ReadInstant(ctx context.Context, do func(ringadmin.Instance) error) error {
 	return (&apitest.Restorer{Backend: r.Recorder}).ReadInstant(ctx, do)
 }
 
-func (r *restorable) Restore(ctx context.Context, opts backend.RestoreOptions, keys entries) (int, error) {
+func (r *restorable) Restore(ctx context.Context, opts ringadmin.RestoreOptions, keys entries) (int, error) {
 	r.opts = opts
 	if r.begun != nil {
 		r.begun()
@@ -78,7 +79,7 @@ func TestRestoreCanIgnoreSpace(t *testing.T) {
 	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace", snapshot, wire.HeaderToken, root).Status)
 	require.Equal(t, 1, b.opts.Keys)
 	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&ignore-space", snapshot, wire.HeaderToken, root).Status)
-	require.Equal(t, backend.RestoreOptions{Replace: true}, b.opts)
+	require.Equal(t, ringadmin.RestoreOptions{Replace: true}, b.opts)
 }
 
 func TestRestoreParameters(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -31,7 +32,7 @@ func (h *Handler) forceLeave(name string) handlerFunc {
 			return backend.Errorf(backend.Invalid, "", "Missing node name")
 		}
 		callerOf(r.Context()).recordMembers(r.Context(), []string{name})
-		if _, err := h.cfg.Admin.Remove(r.Context(), backend.RemoveRequest{Names: []string{name}}); err != nil {
+		if _, err := h.cfg.Admin.Remove(r.Context(), ringadmin.RemoveRequest{Names: []string{name}}); err != nil {
 			return err
 		}
 		wire.WriteBody(w, http.StatusOK, nil)
@@ -41,7 +42,7 @@ func (h *Handler) forceLeave(name string) handlerFunc {
 
 // remove handles POST /v1/ring/remove.
 func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
-	var req backend.RemoveRequest
+	var req ringadmin.RemoveRequest
 	if err := strictJSON.read(w, r, &req); err != nil {
 		return err
 	}
@@ -60,7 +61,7 @@ func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
 
 // verify handles POST /v1/ring/verify. It verifies one page of keys.
 func (h *Handler) verify(w http.ResponseWriter, r *http.Request) error {
-	var q backend.VerifyQuery
+	var q ringadmin.VerifyQuery
 	if err := strictJSON.read(w, r, &q); err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func (h *Handler) verify(w http.ResponseWriter, r *http.Request) error {
 
 // Asker mirrors httpapi.Asker, which documents the methods.
 type Asker interface {
-	Statuses(ctx context.Context) (map[string]*backend.Status, error)
+	Statuses(ctx context.Context) (map[string]*ringadmin.Status, error)
 }
 
 // statuses handles GET /v1/ring/status. It returns the statuses that the caller may see.
@@ -101,7 +102,7 @@ func (h *Handler) statuses(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(all, func(_ string, s *backend.Status) bool { return !v.Sees(acl.Agent, s.Name) })
+	maps.DeleteFunc(all, func(_ string, s *ringadmin.Status) bool { return !v.Sees(acl.Agent, s.Name) })
 	for _, s := range all {
 		hideDroppedKeys(r.Context(), s)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -65,12 +66,12 @@ func TestLeaveOutlastsTheAgentsTimeout(t *testing.T) {
 	require.ErrorIs(t, ctxErr(ctx), context.DeadlineExceeded)
 
 	// A call that is not idempotent is not repeated.
-	n.admin.OnRemove = func(ctx context.Context, _ backend.RemoveRequest) (*backend.RemoveReport, error) {
+	n.admin.OnRemove = func(ctx context.Context, _ ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 		calls <- struct{}{}
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	_, err = n.client().Remove(t.Context(), backend.RemoveRequest{Names: []string{"b"}})
+	_, err = n.client().Remove(t.Context(), ringadmin.RemoveRequest{Names: []string{"b"}})
 	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
 	require.Len(t, calls, 4)
 }
@@ -83,20 +84,20 @@ func ctxErr(ctx context.Context) error {
 
 func TestForceLeaveIsRemove(t *testing.T) {
 	n := serve(t, nil)
-	var asked []backend.RemoveRequest
-	n.admin.OnRemove = func(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+	var asked []ringadmin.RemoveRequest
+	n.admin.OnRemove = func(_ context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 		asked = append(asked, req)
 		if req.Names[0] == "alive" {
 			return nil, backend.Errorf(backend.Invalid, "", `"alive" is alive; ask it to leave`)
 		}
-		return &backend.RemoveReport{Epoch: 8}, nil
+		return &ringadmin.RemoveReport{Epoch: 8}, nil
 	}
 	for _, target := range []string{"b", "b?prune", "two%20words", "a%2Fb", "../b"} {
 		got := n.Send("PUT", "/v1/agent/force-leave/"+target, "")
 		require.Equal(t, 200, got.Status, target)
 		require.Empty(t, got.Body)
 	}
-	require.Equal(t, []backend.RemoveRequest{
+	require.Equal(t, []ringadmin.RemoveRequest{
 		{Names: []string{"b"}}, {Names: []string{"b"}}, {Names: []string{"two words"}}, {Names: []string{"a/b"}}, {Names: []string{"../b"}},
 	}, asked)
 	got := n.Send("PUT", "/v1/agent/force-leave/alive", "")
@@ -112,13 +113,13 @@ func TestForceLeaveIsRemove(t *testing.T) {
 
 func TestRemoveRoundTrip(t *testing.T) {
 	n := serve(t, nil)
-	var asked backend.RemoveRequest
-	report := &backend.RemoveReport{Epoch: 1<<53 + 1, Survivors: []string{"a", "\"d\" \u00e9"}, AtRisk: 0.125, Missing: []string{"d"}}
-	n.admin.OnRemove = func(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+	var asked ringadmin.RemoveRequest
+	report := &ringadmin.RemoveReport{Epoch: 1<<53 + 1, Survivors: []string{"a", "\"d\" \u00e9"}, AtRisk: 0.125, Missing: []string{"d"}}
+	n.admin.OnRemove = func(_ context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 		asked = req
 		return report, nil
 	}
-	want := backend.RemoveRequest{Names: []string{"b", "c\" d"}, Force: true, Confirm: true}
+	want := ringadmin.RemoveRequest{Names: []string{"b", "c\" d"}, Force: true, Confirm: true}
 	got, err := n.client().Remove(t.Context(), want)
 	require.NoError(t, err)
 	require.Equal(t, report, got)
@@ -127,23 +128,23 @@ func TestRemoveRoundTrip(t *testing.T) {
 	plain := n.Send("POST", "/v1/ring/remove", `{"names":["b"]}`)
 	require.Equal(t, 200, plain.Status)
 	require.Equal(t, `{"epoch":9007199254740993,"survivors":["a","\"d\" é"],"at_risk":0.125,"missing":["d"]}`, plain.Body)
-	require.Equal(t, backend.RemoveRequest{Names: []string{"b"}}, asked)
+	require.Equal(t, ringadmin.RemoveRequest{Names: []string{"b"}}, asked)
 }
 
 func TestVerifyRoundTrip(t *testing.T) {
 	n := serve(t, nil)
-	var asked backend.VerifyQuery
-	page := &backend.VerifyPage{
-		Keys: 10, Repaired: 1, Silent: []string{"d"}, Next: "k\u00e9\x00", More: true, Problems: []backend.KeyProblem{
+	var asked ringadmin.VerifyQuery
+	page := &ringadmin.VerifyPage{
+		Keys: 10, Repaired: 1, Silent: []string{"d"}, Next: "k\u00e9\x00", More: true, Problems: []ringadmin.KeyProblem{
 			{Key: "a\n<b>", Missing: []string{"b"}, Behind: []string{"c"}, Copies: 1, Owners: 3},
 			{Key: "c", Behind: []string{"c"}, Copies: 2, Owners: 3, Error: "no quorum"},
 		},
 	}
-	n.admin.OnVerify = func(_ context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+	n.admin.OnVerify = func(_ context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 		asked = q
 		return page, nil
 	}
-	want := backend.VerifyQuery{After: "\x00\u00fc/", Limit: maxVerify, Repair: true}
+	want := ringadmin.VerifyQuery{After: "\x00\u00fc/", Limit: maxVerify, Repair: true}
 	got, err := n.client().Verify(t.Context(), want)
 	require.NoError(t, err)
 	require.Equal(t, page, got)
@@ -155,7 +156,7 @@ func TestVerifyRoundTrip(t *testing.T) {
 // A comparison that times out has changed nothing, but a repair may have.
 func TestVerifyThatEndsEarly(t *testing.T) {
 	n := serve(t, func(cfg *Config) { cfg.RequestTimeout = time.Millisecond })
-	n.admin.OnVerify = func(ctx context.Context, _ backend.VerifyQuery) (*backend.VerifyPage, error) {
+	n.admin.OnVerify = func(ctx context.Context, _ ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -166,10 +167,10 @@ func TestVerifyThatEndsEarly(t *testing.T) {
 
 func TestDocumentsThatAreRefused(t *testing.T) {
 	n := serve(t, nil)
-	n.admin.OnRemove = func(context.Context, backend.RemoveRequest) (*backend.RemoveReport, error) {
+	n.admin.OnRemove = func(context.Context, ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 		panic("a refused request was passed on")
 	}
-	n.admin.OnVerify = func(context.Context, backend.VerifyQuery) (*backend.VerifyPage, error) {
+	n.admin.OnVerify = func(context.Context, ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 		panic("a refused request was passed on")
 	}
 	const remove, verify = "/v1/ring/remove", "/v1/ring/verify"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -102,7 +103,7 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	from, ok := h.unchecked.(backend.Instant)
+	from, ok := h.unchecked.(ringadmin.Instant)
 	if !ok {
 		return backend.Errorf(backend.Invalid, "", "the backend of this agent has no snapshots")
 	}
@@ -111,7 +112,7 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 	}
 	whole := !q.Has("prefix")
 	src := &snapfile.Source{All: q.Has("all"), Info: snapfile.Info{Prefix: q.Get("prefix")}}
-	err = h.readInstant(r.Context(), from, whole, func(at backend.Instance) error {
+	err = h.readInstant(r.Context(), from, whole, func(at ringadmin.Instance) error {
 		if !whole {
 			s.due = time.Now().Add(h.cfg.MaxTimeout)
 		}
@@ -127,7 +128,7 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 
 // readInstant calls from.ReadInstant, and waits for up to Config.MaxTimeout while others use all views of the ring.
 // Each try asks all members, so exports that could not get a view anyway queue here.
-func (h *Handler) readInstant(ctx context.Context, from backend.Instant, whole bool, do func(backend.Instance) error) error {
+func (h *Handler) readInstant(ctx context.Context, from ringadmin.Instant, whole bool, do func(ringadmin.Instance) error) error {
 	waiting, cancel := context.WithTimeout(ctx, h.cfg.MaxTimeout)
 	defer cancel()
 	if !whole {
@@ -154,7 +155,7 @@ func (h *Handler) readInstant(ctx context.Context, from backend.Instant, whole b
 
 // recordsAt returns the ring's records. They belong to the snapshot's point in time if the backend supports
 // that.
-func (h *Handler) recordsAt(ctx context.Context, at backend.Instance) (*backend.ListResult, error) {
+func (h *Handler) recordsAt(ctx context.Context, at ringadmin.Instance) (*backend.ListResult, error) {
 	if at, ok := at.(interface {
 		Records() (*backend.ListResult, error)
 	}); ok {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -14,13 +15,13 @@ const maxIntervalSeconds = 366 * 24 * 3600
 
 // scheduleRegistry is an Admin that tracks who saves snapshots periodically.
 type scheduleRegistry interface {
-	ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSchedule) error
+	ReportSnapshotSchedule(ctx context.Context, s ringadmin.SnapshotSchedule) error
 	ForgetSnapshotSchedule(ctx context.Context, name, target string) error
 }
 
 // reportSchedule handles PUT /v1/snapshot/schedule.
 func (h *Handler) reportSchedule(w http.ResponseWriter, r *http.Request) error {
-	var s backend.SnapshotSchedule
+	var s ringadmin.SnapshotSchedule
 	if err := strictJSON.read(w, r, &s); err != nil {
 		return err
 	}

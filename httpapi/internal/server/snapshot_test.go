@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
@@ -19,7 +19,7 @@ type refusalsSeen struct {
 	refusals chan error
 }
 
-func (r refusalsSeen) ReadInstant(ctx context.Context, do func(backend.Instance) error) error {
+func (r refusalsSeen) ReadInstant(ctx context.Context, do func(ringadmin.Instance) error) error {
 	err := r.Instance.ReadInstant(ctx, do)
 	if err != nil {
 		r.refusals <- err
@@ -37,7 +37,7 @@ func TestExportsWaitForAView(t *testing.T) {
 	var nest func(open int) error
 	nest = func(open int) error {
 		if open < admission.ExportViews {
-			return m.ReadInstant(elsewhere, func(backend.Instance) error { return nest(open + 1) })
+			return m.ReadInstant(elsewhere, func(ringadmin.Instance) error { return nest(open + 1) })
 		}
 		for range exports {
 			go func() { got <- n.Send("GET", "/v1/snapshot?prefix=", "") }()

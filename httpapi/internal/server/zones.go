@@ -4,12 +4,13 @@ import (
 	"net/http"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-func (h *Handler) zoneAdmin() (backend.ZoneAdmin, error) {
-	admin, ok := h.unchecked.(backend.ZoneAdmin)
+func (h *Handler) zoneAdmin() (ringadmin.ZoneAdmin, error) {
+	admin, ok := h.unchecked.(ringadmin.ZoneAdmin)
 	if !ok {
 		return nil, backend.Errorf(backend.Invalid, "", "the backend of this agent has no zones")
 	}

@@ -4,7 +4,7 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // AgentSelf is the response of /v1/agent/self. The field Chord is an extension; Consul's clients read the
@@ -13,7 +13,7 @@ type AgentSelf struct {
 	Config AgentConfig
 	Member AgentMember
 	Stats  map[string]map[string]string
-	Chord  *backend.Status
+	Chord  *ringadmin.Status
 }
 
 // AgentConfig is the part of an agent's configuration that Consul's clients read.
@@ -25,7 +25,7 @@ type AgentConfig struct {
 	Version    string
 }
 
-// AgentMember is a node in Consul's format. Tags holds the fields of backend.Member.
+// AgentMember is a node in Consul's format. Tags holds the fields of ringadmin.Member.
 type AgentMember struct {
 	Name   string
 	Addr   string
@@ -46,7 +46,7 @@ const (
 const Datacenter = "dc1"
 
 // NewAgentMember converts a member to Consul's format.
-func NewAgentMember(m backend.Member) AgentMember {
+func NewAgentMember(m ringadmin.Member) AgentMember {
 	a := AgentMember{
 		Name: m.Name,
 		Tags: map[string]string{
@@ -72,8 +72,8 @@ func NewAgentMember(m backend.Member) AgentMember {
 }
 
 // ToBackend reverses NewAgentMember.
-func (a AgentMember) ToBackend() backend.Member {
-	return backend.Member{
+func (a AgentMember) ToBackend() ringadmin.Member {
+	return ringadmin.Member{
 		Name: a.Name, ID: a.Tags["id"], Role: a.Tags["role"], Zone: a.Tags["zone"], State: a.Tags["state"], Version: a.Tags["version"],
 		GossipAddr: a.Tags["gossip_addr"], MeshAddr: a.Tags["mesh_addr"], HTTPAddr: a.Tags["http_addr"],
 	}

@@ -1,6 +1,6 @@
 package wire
 
-// ZoneConfirmation is the request to confirm a change of zones. ID is backend.ZoneChange.ID.
+// ZoneConfirmation is the request to confirm a change of zones. ID is ringadmin.ZoneChange.ID.
 type ZoneConfirmation struct {
 	ID string `json:"id"`
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
 )
 
-type noAdmin struct{ backend.Admin }
+type noAdmin struct{ ringadmin.Admin }
 
 // TestLostAnswers checks that the tellers resolve every transfer when agents lose requests and replies.
 func TestLostAnswers(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
@@ -46,10 +47,10 @@ type generatedSource struct{ *Made }
 
 func (generatedSource) At() time.Time { return time.Now() }
 
-func (m generatedSource) Each(_ string, values bool, take func(*backend.InstantEntry) error) error {
+func (m generatedSource) Each(_ string, values bool, take func(*ringadmin.InstantEntry) error) error {
 	for i := range m.Count {
 		value := m.Value(i)
-		e := &backend.InstantEntry{Entry: backend.Entry{Key: m.Key(i)}, Size: len(value)}
+		e := &ringadmin.InstantEntry{Entry: backend.Entry{Key: m.Key(i)}, Size: len(value)}
 		if values {
 			e.Value = value
 		}

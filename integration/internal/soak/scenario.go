@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
@@ -153,13 +153,13 @@ func (s *soak) removeDead(ctx context.Context, r *rand.Rand, then func(*cluster.
 // requestRemoval asks one member to remove another, retrying until the latter is considered dead.
 func (s *soak) requestRemoval(ctx context.Context, via, dead *cluster.Member) error {
 	return process.Wait(ctx, "the removal of "+dead.Name, func(ctx context.Context) error {
-		report, err := via.Remove(ctx, backend.RemoveRequest{Names: []string{dead.Name}})
+		report, err := via.Remove(ctx, ringadmin.RemoveRequest{Names: []string{dead.Name}})
 		if err == nil {
 			s.logf("   %s removes %s in epoch %d", via.Name, dead.Name, report.Epoch)
 			return nil
 		}
 		ring, ringErr := via.Ring(ctx)
-		if ringErr == nil && !slices.ContainsFunc(ring.Members, func(m backend.RingMember) bool { return m.Name == dead.Name }) {
+		if ringErr == nil && !slices.ContainsFunc(ring.Members, func(m ringadmin.RingMember) bool { return m.Name == dead.Name }) {
 			s.logf("   %s has already been removed", dead.Name)
 			return nil
 		}

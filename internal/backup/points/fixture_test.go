@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -76,7 +77,7 @@ func newSite(t *testing.T) *site {
 func (s *site) start(name string, dir backup.Store) (stop func()) {
 	dir = countingStore{hookedStore{dir, s}, &s.listed}
 	registry := &backup.Registry{Jobs: &s.jobs, Node: name}
-	registry.SetOwn(backend.SnapshotSchedule{Name: name, IntervalSeconds: snapshotInterval.Seconds(), IncrementSeconds: testInterval.Seconds()})
+	registry.SetOwn(ringadmin.SnapshotSchedule{Name: name, IntervalSeconds: snapshotInterval.Seconds(), IncrementSeconds: testInterval.Seconds()})
 	s.registry = registry
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
@@ -201,7 +202,9 @@ func (s *site) snapshot(ctx context.Context, use func(context.Context, io.Reader
 	return errors.Join(err, use(ctx, &file))
 }
 
-func (s *site) Health() *backend.Status { return &backend.Status{RingID: testRingID, Version: "test"} }
+func (s *site) Health() *ringadmin.Status {
+	return &ringadmin.Status{RingID: testRingID, Version: "test"}
+}
 
 func (s *site) Changes(_ context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	s.mu.Lock()

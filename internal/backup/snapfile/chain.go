@@ -21,7 +21,7 @@ type Chain struct {
 	// Increment is the name under which an increment was saved, and BaseTime the Info.Time of its snapshot.
 	Increment string    `json:",omitempty"`
 	BaseTime  time.Time `json:",omitzero"`
-	// From and Hold are as in backend.RestoreOptions.
+	// From and Hold are as in ringadmin.RestoreOptions.
 	From string `json:",omitempty"`
 	Hold string `json:",omitempty"`
 }

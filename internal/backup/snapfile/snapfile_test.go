@@ -13,15 +13,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
 
-// fakeInstance is a backend.Instance with fixed entries.
-type fakeInstance []backend.InstantEntry
+// fakeInstance is a ringadmin.Instance with fixed entries.
+type fakeInstance []ringadmin.InstantEntry
 
 func (s fakeInstance) At() time.Time { return time.UnixMilli(1e12) }
 
-func (s fakeInstance) Each(_ string, values bool, take func(*backend.InstantEntry) error) error {
+func (s fakeInstance) Each(_ string, values bool, take func(*ringadmin.InstantEntry) error) error {
 	for _, e := range s {
 		e.Size = len(e.Value)
 		if !values {
@@ -37,7 +38,7 @@ func (s fakeInstance) Each(_ string, values bool, take func(*backend.InstantEntr
 func packed(t testing.TB, keys int, all bool) []byte {
 	s := fakeInstance{{Entry: backend.Entry{Key: "fleeting", Session: "s"}, Fleeting: true}}
 	for i := range keys {
-		s = append(s, backend.InstantEntry{Entry: backend.Entry{Key: fmt.Sprintf("key/%04d", i), Value: bytes.Repeat([]byte{byte(i)}, i%300), Flags: uint64(i), ModifyIndex: 7}})
+		s = append(s, ringadmin.InstantEntry{Entry: backend.Entry{Key: fmt.Sprintf("key/%04d", i), Value: bytes.Repeat([]byte{byte(i)}, i%300), Flags: uint64(i), ModifyIndex: 7}})
 	}
 	var b bytes.Buffer
 	src := Source{Instance: s, All: all, Info: Info{RingID: "r", Agent: "test"}, Records: []*jsonl.Entry{{Key: "token/x", Value: []byte("{}"), Record: true}}}
@@ -54,12 +55,12 @@ func TestCiphertextDoesNotGrow(t *testing.T) {
 		for i := range total / size {
 			value := make([]byte, size)
 			_, _ = random.Read(value) // It never fails.
-			entries = append(entries, backend.InstantEntry{Key: fmt.Sprintf("key/%04d", i), Value: value})
+			entries = append(entries, ringadmin.InstantEntry{Key: fmt.Sprintf("key/%04d", i), Value: value})
 		}
 		var snapshot, increment bytes.Buffer
 		require.NoError(t, (&Source{Instance: entries}).Write(&snapshot))
 		require.NoError(t, WriteEntries(&increment, &Info{Chain: Chain{Increment: "next"}}, nil, func(take func(*jsonl.Entry) error) error {
-			return entries.Each("", true, func(e *backend.InstantEntry) error { return take(&jsonl.Entry{Key: e.Key, Value: e.Value}) })
+			return entries.Each("", true, func(e *ringadmin.InstantEntry) error { return take(&jsonl.Entry{Key: e.Key, Value: e.Value}) })
 		}))
 		require.InEpsilon(t, total, snapshot.Len(), 0.03, "a snapshot of values with %d bytes", size)
 		require.InEpsilon(t, total, increment.Len(), 0.03, "an increment of values with %d bytes", size)

@@ -13,7 +13,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
 
@@ -71,7 +71,7 @@ type ACLCounts struct{ Tokens, Policies, Roles int }
 
 // Source is the data to write to a snapshot.
 type Source struct {
-	backend.Instance
+	ringadmin.Instance
 	Info
 	// Records are the ring's internal records.
 	Records []*jsonl.Entry
@@ -86,7 +86,7 @@ func (s *Source) Write(w io.Writer) error {
 	info.Time = s.At()
 	return write(w, lastingCompression, &info, s.Records, func(values bool, take func(*jsonl.Entry, int) error) error {
 		info.Fleeting = 0
-		return s.Each(s.Prefix, values, func(e *backend.InstantEntry) error {
+		return s.Each(s.Prefix, values, func(e *ringadmin.InstantEntry) error {
 			if e.Fleeting && !s.All {
 				info.Fleeting++
 				return nil
@@ -173,7 +173,7 @@ func writeState(w io.Writer, records []*jsonl.Entry, keys walk) error {
 	return lines.End()
 }
 
-func (s *Source) line(e *backend.InstantEntry) *jsonl.Entry {
+func (s *Source) line(e *ringadmin.InstantEntry) *jsonl.Entry {
 	line := &jsonl.Entry{Key: e.Key, Value: e.Value, Flags: e.Flags, Expires: e.ExpiresAfter}
 	if s.All {
 		line.State = &jsonl.State{CreateIndex: e.CreateIndex, ModifyIndex: e.ModifyIndex, Session: e.Session, LockIndex: e.LockIndex, LockToken: e.LockToken}

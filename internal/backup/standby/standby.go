@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 )
 
 // Name returns the name of a standby that holds a point.
-func Name(s backend.StandbyStatus) string {
+func Name(s ringadmin.StandbyStatus) string {
 	if len(s.Of) > maxOf {
 		s.Of, _, _ = strings.Cut(s.Of, "-")
 	}
@@ -26,11 +26,11 @@ func Name(s backend.StandbyStatus) string {
 }
 
 // Parse returns the state that a name stands for, or nil if the ring is no standby.
-func Parse(name string) *backend.StandbyStatus {
+func Parse(name string) *ringadmin.StandbyStatus {
 	if restore, ok := strings.CutPrefix(name, Updating); ok {
 		stamp, _, _ := strings.Cut(restore, " ")
 		began, _ := time.Parse(time.RFC3339, stamp) // An update of unknown age counts as old.
-		return &backend.StandbyStatus{Time: began}
+		return &ringadmin.StandbyStatus{Time: began}
 	}
 	rest, ok := strings.CutPrefix(name, holding)
 	fields := strings.SplitN(rest, " ", 3)
@@ -41,7 +41,7 @@ func Parse(name string) *backend.StandbyStatus {
 	if err != nil {
 		return nil
 	}
-	return &backend.StandbyStatus{Time: at, Point: fields[1], Of: fields[2]}
+	return &ringadmin.StandbyStatus{Time: at, Point: fields[1], Of: fields[2]}
 }
 
 // PointOf returns the point that a ring with that name holds, or "".
@@ -53,7 +53,7 @@ func PointOf(name string) string {
 }
 
 // Describe describes a standby in a few words.
-func Describe(s *backend.StandbyStatus) string {
+func Describe(s *ringadmin.StandbyStatus) string {
 	at := s.Time.UTC().Format(time.DateTime) + " UTC"
 	switch {
 	case s.Point == "":

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // Host describes the server on the node's PostgreSQL socket, or returns "" if the node has no socket.
-func Host(s *backend.Status) string {
+func Host(s *ringadmin.Status) string {
 	h := s.Host
 	if h == nil {
 		return ""
@@ -18,11 +18,11 @@ func Host(s *backend.Status) string {
 		name += fmt.Sprintf(" (process %d)", h.PID)
 	}
 	switch h.State {
-	case backend.HostAbsent:
+	case ringadmin.HostAbsent:
 		return "none is connected to " + h.Socket
-	case backend.HostActive:
+	case ringadmin.HostActive:
 		return name + " is active"
-	case backend.HostStandby:
+	case ringadmin.HostStandby:
 		return name + " is a standby"
 	}
 	return name + " is connected, but does not ask for the lock: " +
@@ -30,7 +30,7 @@ func Host(s *backend.Status) string {
 }
 
 // ActiveHosts says which server of each cluster is active.
-func ActiveHosts(s *backend.Status) (texts []string) {
+func ActiveHosts(s *ringadmin.Status) (texts []string) {
 	if s.HostClusters == nil {
 		return nil
 	}

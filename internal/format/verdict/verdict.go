@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // LostKeys says which keys are without a quorum, in a ring that has lost one: "all keys" or "some keys".
-func LostKeys(s *backend.Status) string {
+func LostKeys(s *ringadmin.Status) string {
 	if s.AllUnavailable {
 		return "all keys"
 	}
@@ -19,7 +19,7 @@ func LostKeys(s *backend.Status) string {
 
 // ZonesDown names the zones that have no live member, as in "zone b is down". It returns "" if there are
 // none.
-func ZonesDown(s *backend.Status) string {
+func ZonesDown(s *ringadmin.Status) string {
 	if s.Zones == nil {
 		return ""
 	}
@@ -41,7 +41,7 @@ func ZonesDown(s *backend.Status) string {
 
 // MayFail says what else can fail without making any key unavailable, as in "2 more members, or any one
 // zone, may fail". s must have Zones and a MayFail that is not negative.
-func MayFail(s *backend.Status) string {
+func MayFail(s *ringadmin.Status) string {
 	members := fmt.Sprintf("%d more members", *s.MayFail)
 	if *s.MayFail == 1 {
 		members = "1 more member"
@@ -61,7 +61,7 @@ func MayFail(s *backend.Status) string {
 
 // expendableZones describes the zones that still have live members and may fail, or returns "" if there are
 // none.
-func expendableZones(s *backend.Status) string {
+func expendableZones(s *ringadmin.Status) string {
 	var names []string
 	for _, z := range *s.Zones {
 		switch {

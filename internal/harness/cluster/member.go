@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/faultnet"
@@ -210,7 +210,7 @@ func (m *Member) sharedClient() (*httpapi.Client, error) {
 }
 
 // Status returns the member's status.
-func (m *Member) Status(ctx context.Context) (*backend.Status, error) {
+func (m *Member) Status(ctx context.Context) (*ringadmin.Status, error) {
 	api, err := m.sharedClient()
 	if err != nil {
 		return nil, err
@@ -220,7 +220,7 @@ func (m *Member) Status(ctx context.Context) (*backend.Status, error) {
 
 // WaitServing waits until the member is serving.
 func (m *Member) WaitServing(ctx context.Context) error {
-	return m.wait(ctx, "to serve", func(s *backend.Status) error {
+	return m.wait(ctx, "to serve", func(s *ringadmin.Status) error {
 		if s.State != "serving" {
 			return fmt.Errorf("state is %q: %s", s.State, s.Reason)
 		}
@@ -230,7 +230,7 @@ func (m *Member) WaitServing(ctx context.Context) error {
 
 // WaitAlive waits until the member is serving and sees n members as alive.
 func (m *Member) WaitAlive(ctx context.Context, n int) error {
-	return m.wait(ctx, fmt.Sprintf("to see %d alive", n), func(s *backend.Status) error {
+	return m.wait(ctx, fmt.Sprintf("to see %d alive", n), func(s *ringadmin.Status) error {
 		if s.State != "serving" || s.Alive != n {
 			return fmt.Errorf("state is %q with %d of %d members alive: %s", s.State, s.Alive, s.Members, s.Reason)
 		}
@@ -246,7 +246,7 @@ func (m *Member) WaitDown(ctx context.Context, down ...*Member) error {
 		want = append(want, other.Name)
 	}
 	slices.Sort(want)
-	return m.wait(ctx, fmt.Sprintf("to see only %v down", want), func(s *backend.Status) error {
+	return m.wait(ctx, fmt.Sprintf("to see only %v down", want), func(s *ringadmin.Status) error {
 		if got := downMembers(s); s.State != "serving" || !slices.Equal(got, want) {
 			return fmt.Errorf("state is %q with %v down: %s", s.State, got, s.Reason)
 		}
@@ -255,7 +255,7 @@ func (m *Member) WaitDown(ctx context.Context, down ...*Member) error {
 }
 
 // downMembers returns the sorted names of the members that a status reports as down.
-func downMembers(s *backend.Status) []string {
+func downMembers(s *ringadmin.Status) []string {
 	if s.Unhealthy == nil {
 		return nil
 	}
@@ -269,7 +269,7 @@ func downMembers(s *backend.Status) []string {
 	return down
 }
 
-func (m *Member) wait(ctx context.Context, what string, holds func(*backend.Status) error) error {
+func (m *Member) wait(ctx context.Context, what string, holds func(*ringadmin.Status) error) error {
 	ctx, stop := context.WithTimeout(ctx, m.cluster.cfg.Patience)
 	defer stop()
 	ended := errors.New("the process has exited")

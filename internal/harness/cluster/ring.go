@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
@@ -15,7 +15,7 @@ import (
 const ringPollInterval = 100 * time.Millisecond
 
 // Ring returns the member's view of the ring.
-func (m *Member) Ring(ctx context.Context) (*backend.Ring, error) {
+func (m *Member) Ring(ctx context.Context) (*ringadmin.Ring, error) {
 	api, err := m.sharedClient()
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (m *Member) Ring(ctx context.Context) (*backend.Ring, error) {
 }
 
 // Locate returns a key's owners and their copies of it.
-func (m *Member) Locate(ctx context.Context, key string) (*backend.Location, error) {
+func (m *Member) Locate(ctx context.Context, key string) (*ringadmin.Location, error) {
 	api, err := m.sharedClient()
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (m *Member) Locate(ctx context.Context, key string) (*backend.Location, err
 }
 
 // Remove asks the member to remove other members from the ring.
-func (m *Member) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+func (m *Member) Remove(ctx context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	api, err := m.sharedClient()
 	if err != nil {
 		return nil, err
@@ -66,13 +66,13 @@ func (m *Member) Leave(ctx context.Context) error {
 }
 
 // Verify has the member compare the copies of all keys, and returns the combined pages.
-func (m *Member) Verify(ctx context.Context, repair bool) (*backend.VerifyPage, error) {
+func (m *Member) Verify(ctx context.Context, repair bool) (*ringadmin.VerifyPage, error) {
 	api, err := m.sharedClient()
 	if err != nil {
 		return nil, err
 	}
-	all := &backend.VerifyPage{}
-	for q := (backend.VerifyQuery{Repair: repair}); ; {
+	all := &ringadmin.VerifyPage{}
+	for q := (ringadmin.VerifyQuery{Repair: repair}); ; {
 		page, err := api.Verify(ctx, q)
 		if err != nil {
 			return nil, err
@@ -94,8 +94,8 @@ func (m *Member) Verify(ctx context.Context, repair bool) (*backend.VerifyPage, 
 
 // WaitRing waits until all of members use the same final configuration. That configuration must contain all
 // of members, may contain any of optional, and contains nothing else. Only members are queried.
-func WaitRing(ctx context.Context, members, optional []*Member) (*backend.Ring, error) {
-	var ring *backend.Ring
+func WaitRing(ctx context.Context, members, optional []*Member) (*ringadmin.Ring, error) {
+	var ring *ringadmin.Ring
 	err := process.WaitEvery(ctx, ringPollInterval, fmt.Sprintf("the final ring of %s", names(members)), func(ctx context.Context) error {
 		ring = nil
 		for _, m := range members {
@@ -114,7 +114,7 @@ func WaitRing(ctx context.Context, members, optional []*Member) (*backend.Ring, 
 			if err != nil {
 				return fmt.Errorf("%s: %w", m.Name, err)
 			}
-			if !slices.ContainsFunc(r.Members, func(o backend.RingMember) bool { return o.ID == status.ID }) {
+			if !slices.ContainsFunc(r.Members, func(o ringadmin.RingMember) bool { return o.ID == status.ID }) {
 				return fmt.Errorf("%s is at epoch %d, which lists it under another ID; %s", m.Name, r.Epoch, r.Change)
 			}
 			m.served = m.served || status.State == "serving"
@@ -129,7 +129,7 @@ func WaitRing(ctx context.Context, members, optional []*Member) (*backend.Ring, 
 }
 
 // checkFinalRing returns an error unless r is a final configuration of the expected members.
-func checkFinalRing(r *backend.Ring, members, optional []*Member) error {
+func checkFinalRing(r *ringadmin.Ring, members, optional []*Member) error {
 	if r.Joint {
 		return fmt.Errorf("the configuration is joint: %s", r.Change)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -66,7 +67,7 @@ func register(ctx context.Context, ring Ring, all []string, index uint64, prefix
 
 // Clusters returns the clusters, sorted by prefix. It leaves out those that have no keys.
 // own is the prefix of the caller's socket, if it has one, which Clusters adds to the list.
-func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostCluster, error) {
+func Clusters(ctx context.Context, ring Ring, own ...string) ([]ringadmin.HostCluster, error) {
 	all, index, err := prefixes(ctx, ring)
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostClus
 		}
 	}
 	slices.Sort(all)
-	var clusters []backend.HostCluster
+	var clusters []ringadmin.HostCluster
 	for _, prefix := range all {
 		lock, err := ring.Get(ctx, prefix+hostkeys.ActiveLock, backend.GetOptions{})
 		if err != nil {
@@ -90,11 +91,11 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostClus
 				return nil, err
 			}
 			if keyring != nil {
-				clusters = append(clusters, backend.HostCluster{Prefix: prefix})
+				clusters = append(clusters, ringadmin.HostCluster{Prefix: prefix})
 			}
 			continue
 		}
-		cluster := backend.HostCluster{Prefix: prefix, Active: lock.Session != ""}
+		cluster := ringadmin.HostCluster{Prefix: prefix, Active: lock.Session != ""}
 		if cluster.Active {
 			holder, err := labelOf(ctx, ring, lock.Session)
 			if err != nil {

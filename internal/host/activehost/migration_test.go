@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -29,7 +30,7 @@ func (r markedRing) Get(_ context.Context, key string, _ backend.GetOptions) (*b
 func TestClustersIncludeOneThatHasOnlyBeenImported(t *testing.T) {
 	clusters, err := Clusters(t.Context(), markedRing{keys: map[string]*backend.Entry{"prod/" + hostkeys.Keyring: {}}})
 	require.NoError(t, err)
-	require.Equal(t, []backend.HostCluster{{Prefix: "prod/"}}, clusters)
+	require.Equal(t, []ringadmin.HostCluster{{Prefix: "prod/"}}, clusters)
 }
 
 // Only the keys of a destination may be deleted, and only those of its own cluster.

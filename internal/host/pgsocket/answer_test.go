@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
@@ -15,9 +15,9 @@ import (
 type fate struct{ value, state string }
 
 var (
-	kept     = fate{"new", backend.HostActive}
-	reverted = fate{"old", backend.HostActive}
-	deposed  = fate{"new", backend.HostConnected}
+	kept     = fate{"new", ringadmin.HostActive}
+	reverted = fate{"old", ringadmin.HostActive}
+	deposed  = fate{"new", ringadmin.HostConnected}
 )
 
 // The scripts follow the table in answer.go.

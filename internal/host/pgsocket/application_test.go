@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
 )
@@ -108,7 +109,7 @@ func TestAbandonedNewKeyEndsNoTerm(t *testing.T) {
 				_, err := createKey(ctx, s.Host, folder, "new")
 				require.Equal(t, want == "new", err == nil, "%v", err)
 				sleep(t.Context(), hostTTL)
-				require.Equal(t, backend.HostActive, s.agent.state())
+				require.Equal(t, ringadmin.HostActive, s.agent.state())
 				require.Equal(t, want, stored(t, ring, folder+"policy/app"))
 				require.Equal(t, want, stored(t, ring, folder+"archive/app"))
 			})
@@ -162,7 +163,7 @@ func TestNewKeyReplacesNoOther(t *testing.T) {
 		require.ErrorContains(t, err, codeConflict)
 		require.NoError(t, <-first)
 		require.Equal(t, "first", stored(t, ring, transitKey))
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 	})
 }
 
@@ -172,6 +173,6 @@ func TestRefusedNewKeyEndsNoTerm(t *testing.T) {
 		tx, err := createKey(t.Context(), s.Host, mount, "new")
 		require.Error(t, err)
 		require.NoError(t, tx.Rollback())
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
@@ -66,7 +66,7 @@ func TestCockroachUnlockEndsOnlyItsOwnClaim(t *testing.T) {
 		require.NoError(t, standby.lock.Unlock(t.Context()))
 		require.NoError(t, active.NewLock(hostkeys.InitLock, "").Unlock(t.Context()))
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostActive, active.agent.state())
+		require.Equal(t, ringadmin.HostActive, active.agent.state())
 	})
 }
 
@@ -78,10 +78,10 @@ func TestAbandonedCockroachWriteEndsTheTerm(t *testing.T) {
 		answered bool
 		want     string
 	}{
-		"goodbye during the write": {(*driver).sayGoodbye, false, backend.HostConnected},
-		"cancel during the write":  {(*driver).cancel, false, backend.HostConnected},
-		"cancel after the answer":  {(*driver).cancel, true, backend.HostConnected},
-		"goodbye after the answer": {(*driver).sayGoodbye, true, backend.HostActive},
+		"goodbye during the write": {(*driver).sayGoodbye, false, ringadmin.HostConnected},
+		"cancel during the write":  {(*driver).cancel, false, ringadmin.HostConnected},
+		"cancel after the answer":  {(*driver).cancel, true, ringadmin.HostConnected},
+		"goodbye after the answer": {(*driver).sayGoodbye, true, ringadmin.HostActive},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{}, 1)}
@@ -111,7 +111,7 @@ func TestSlowCockroachWriteEndsNoTerm(t *testing.T) {
 		s := startActive(t, ring, cockroach)
 		time.AfterFunc(2*time.Second, func() { close(ring.proceed) })
 		require.NoError(t, s.Put(t.Context(), "core/mounts", []byte("new")))
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.Equal(t, "new", stored(t, ring, "core/mounts"))
 	})
 }
@@ -124,7 +124,7 @@ func TestDeallocateIsNoMistake(t *testing.T) {
 		require.Nil(t, c.request(&pgproto3.Parse{Name: "pgx_0", Query: hostsql.CockroachGet}, &pgproto3.Sync{}))
 		require.Nil(t, c.request(&pgproto3.Query{String: `deallocate "pgx_0"`}))
 		require.NotNil(t, c.request(&pgproto3.Describe{ObjectType: 'S', Name: "pgx_0"}, &pgproto3.Sync{}))
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.Empty(t, s.agent.problems())
 	})
 }

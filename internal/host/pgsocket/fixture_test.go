@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
@@ -160,7 +161,7 @@ func (a *agent) state() string {
 
 func (a *agent) problems() []string {
 	_, found := a.Status()
-	return problem.Messages(found, backend.SeverityProblem)
+	return problem.Messages(found, ringadmin.SeverityProblem)
 }
 
 // A server is a host that has asked for the active server's lock.
@@ -200,7 +201,7 @@ func startStandby(t *testing.T, ring Node, product string) *server {
 	spare(t, h)
 	s := campaign(a, h)
 	sleep(t.Context(), 3*pollInterval)
-	require.Equal(t, backend.HostStandby, a.state())
+	require.Equal(t, ringadmin.HostStandby, a.state())
 	return s
 }
 

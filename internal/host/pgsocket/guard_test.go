@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
@@ -236,7 +237,7 @@ func TestShortStallCausesNoFailover(t *testing.T) {
 			sleep(t.Context(), 2850*time.Millisecond)
 			s.link.resume()
 			sleep(t.Context(), hostTTL)
-			require.Equal(t, backend.HostActive, s.agent.state())
+			require.Equal(t, ringadmin.HostActive, s.agent.state())
 		})
 	}
 }
@@ -248,7 +249,7 @@ func TestFailingRemovalOfTheShortLockEndsNoTerm(t *testing.T) {
 		s := startGuarded(t, &link{Store: ring, hangsOnRemoval: true}, product, false)
 		next := startSuccessor(t, ring, product)
 		sleep(t.Context(), 3*hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		s.requireQuickFailover(t, next)
 	})
 }
@@ -265,7 +266,7 @@ func TestRefusedShortLockDoesNotCount(t *testing.T) {
 		sleep(t.Context(), testShortTTL+time.Second)
 		s.link.resume()
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 	})
 }
 
@@ -291,7 +292,7 @@ func TestUnconfirmedShortLockCounts(t *testing.T) {
 		s := startGuarded(t, &link{Store: ring, losesShortLockAnswer: true}, product, true)
 		next := startSuccessor(t, ring, product)
 		sleep(t.Context(), 2*hostTTL+time.Second)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		s.requireQuickFailover(t, next)
 	})
 }
@@ -375,7 +376,7 @@ func TestCopiedShortLockEndsNoTerm(t *testing.T) {
 			campaign(a, a.startHost(cockroach))
 		}
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostActive, original.agent.state())
+		require.Equal(t, ringadmin.HostActive, original.agent.state())
 	})
 }
 
@@ -414,7 +415,7 @@ func TestShortLockEndsWithItsTerm(t *testing.T) {
 		next := startGuarded(t, &link{Store: ring}, product, true)
 		last := startSuccessor(t, ring, product)
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostActive, next.agent.state())
+		require.Equal(t, ringadmin.HostActive, next.agent.state())
 		next.requireQuickFailover(t, last)
 	})
 }
@@ -459,7 +460,7 @@ func TestLeaseLoadingDelaysTheSuccessor(t *testing.T) {
 		loadLeases(t, old.server)
 		sleep(t.Context(), renewInterval)
 		old.link.stall()
-		for old.agent.state() == backend.HostActive {
+		for old.agent.state() == ringadmin.HostActive {
 			sleep(t.Context(), time.Millisecond)
 		}
 		old.link.resume()

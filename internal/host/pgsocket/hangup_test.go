@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
@@ -53,7 +54,7 @@ func TestAbandonedWritesLeaveRoomForOtherRequests(t *testing.T) {
 			_, err := s.List(t.Context(), "folder/")
 			require.NoError(t, err)
 		}
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.EqualValues(t, limit, ring.puts.Load(), "abandoned writes take memory, so they need a bound")
 
 		close(ring.proceed)
@@ -101,7 +102,7 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 			require.Error(t, s.Put(ctx, key, []byte("new")))
 			synctest.Wait()
 			close(ring.proceed)
-			require.Equal(t, reverted, s.agent.state() == backend.HostActive, key)
+			require.Equal(t, reverted, s.agent.state() == ringadmin.HostActive, key)
 			require.Equal(t, reverted, stored(t, ring, key) == "missing", key)
 		})
 	}
@@ -133,7 +134,7 @@ func TestAbandonedRevocationStays(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			state, value := abandonOverwrite(t, key, "valid", "revoked")
-			require.Equal(t, backend.HostActive, state, key)
+			require.Equal(t, ringadmin.HostActive, state, key)
 			require.Equal(t, want, value, key)
 		})
 	}
@@ -164,7 +165,7 @@ func TestAbandonedRevocationOfAParentEndsTheTerm(t *testing.T) {
 			require.Error(t, s.Put(ctx, c.token, []byte("revoked")))
 			synctest.Wait()
 			close(ring.proceed)
-			require.Equal(t, c.stepsDown, s.agent.state() != backend.HostActive, c)
+			require.Equal(t, c.stepsDown, s.agent.state() != ringadmin.HostActive, c)
 			require.Equal(t, "revoked", stored(t, ring, c.token), c)
 		})
 	}
@@ -208,7 +209,7 @@ func TestAbandonedKeyEndsTheTerm(t *testing.T) {
 					require.Error(t, tx.Commit(ctx))
 				}
 				sleep(t.Context(), 2*time.Second)
-				require.NotEqual(t, backend.HostActive, s.agent.state(), key)
+				require.NotEqual(t, ringadmin.HostActive, s.agent.state(), key)
 				require.Equal(t, want, stored(t, ring, key), key)
 				_, err = s.Begin(t.Context(), false)
 				require.ErrorContains(t, err, "does not hold the lock", "an encryption begins with this")
@@ -227,7 +228,7 @@ func TestRefusedKeyEndsTheTerm(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, tx.Put(t.Context(), key, []byte("new")))
 			require.Error(t, tx.Commit(t.Context()))
-			require.Equal(t, staysActive, s.agent.state() == backend.HostActive, key)
+			require.Equal(t, staysActive, s.agent.state() == ringadmin.HostActive, key)
 		})
 	}
 }
@@ -243,7 +244,7 @@ func TestConflictOverAKeyCausesNoFailover(t *testing.T) {
 		require.NoError(t, s.Put(t.Context(), transitKey, []byte("first")))
 		require.NoError(t, tx.Put(t.Context(), transitKey, []byte("second")))
 		require.Error(t, tx.Commit(t.Context()))
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 	})
 }
 
@@ -252,7 +253,7 @@ func TestAbandonedRootPasswordStays(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			state, value := abandonOverwrite(t, mount+"config/db", "old", "new", other)
 			require.Equal(t, want, value)
-			require.Equal(t, want == "old", state == backend.HostActive)
+			require.Equal(t, want == "old", state == ringadmin.HostActive)
 		})
 	}
 }
@@ -269,7 +270,7 @@ func TestAbandonedTrimEndsTheTerm(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			state, value := abandonOverwrite(t, mount+"archive/app", "1 2", test.versions, mount+test.otherKey)
-			require.Equal(t, test.staysActive, state == backend.HostActive, test)
+			require.Equal(t, test.staysActive, state == ringadmin.HostActive, test)
 			require.Equal(t, "1 2", value)
 		})
 	}
@@ -300,7 +301,7 @@ func TestAbandonedEndOfATrimStays(t *testing.T) {
 			require.Error(t, s.Put(ctx, policy, []byte("new")))
 			synctest.Wait()
 			close(ring.proceed)
-			require.Equal(t, test.want == "old", s.agent.state() == backend.HostActive, name)
+			require.Equal(t, test.want == "old", s.agent.state() == ringadmin.HostActive, name)
 			require.Equal(t, test.want, stored(t, ring, policy), name)
 		})
 	}
@@ -328,7 +329,7 @@ func TestRefusedReversal(t *testing.T) {
 			require.Error(t, tx.Commit(ctx))
 			sleep(t.Context(), 2*time.Minute)
 			require.Equal(t, want, stored(t, ring, mount+"secret"))
-			require.Equal(t, want == "missing", s.agent.state() == backend.HostActive)
+			require.Equal(t, want == "missing", s.agent.state() == ringadmin.HostActive)
 		})
 	}
 }

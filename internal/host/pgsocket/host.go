@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
@@ -95,18 +96,18 @@ func (h *host) describe() string {
 	return fmt.Sprintf("%s (process %d)", name, h.pid)
 }
 
-// state returns the value for backend.HostStatus.State. The caller holds s.mu.
+// state returns the value for ringadmin.HostStatus.State. The caller holds s.mu.
 func (h *host) state() string {
 	if h.term != nil && h.term.held.Err() == nil {
-		return backend.HostActive
+		return ringadmin.HostActive
 	}
 	for _, c := range h.claims {
 		// An impaired host does not ask the ring while another server is active.
 		if c.awaitsActiveLock() && (c.queued || h.impaired) {
-			return backend.HostStandby
+			return ringadmin.HostStandby
 		}
 	}
-	return backend.HostConnected
+	return ringadmin.HostConnected
 }
 
 // markQueued records that the Store has asked the ring for the active server's lock.

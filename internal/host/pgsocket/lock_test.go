@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
@@ -35,7 +36,7 @@ func TestKilledHostIsReplacedAtOnce(t *testing.T) {
 				old.agent.hangUp()
 				<-next.active
 				require.Less(t, time.Since(began), prompt)
-				require.Equal(t, backend.HostAbsent, old.agent.state())
+				require.Equal(t, ringadmin.HostAbsent, old.agent.state())
 			})
 		})
 	}
@@ -52,7 +53,7 @@ func TestClosedConnectionsDoNotEndATerm(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
 		sleep(t.Context(), 3*hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.NoError(t, s.Put(t.Context(), "key", nil))
 	})
 }
@@ -90,7 +91,7 @@ func TestDroppedTransactionDoesNotEndATerm(t *testing.T) {
 		require.Error(t, tx.Rollback())
 
 		sleep(t.Context(), 3*hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.NoError(t, s.Put(t.Context(), "key", nil))
 	})
 }
@@ -137,7 +138,7 @@ func TestSilentHolderLosesTheLockForGood(t *testing.T) {
 		lock := h.NewLock(hostkeys.ActiveLock, "value")
 		tryUntilGranted(t, lock)
 		sleep(t.Context(), hostTTL-time.Second)
-		require.Equal(t, backend.HostActive, a.state())
+		require.Equal(t, ringadmin.HostActive, a.state())
 
 		sleep(t.Context(), 2*time.Second)
 		held, _, err := lock.Value(t.Context())
@@ -284,7 +285,7 @@ func TestSmallPool(t *testing.T) {
 				}
 				require.LessOrEqual(t, time.Since(began), 2*starvationCheck)
 			}
-			require.Equal(t, backend.HostActive, a.state())
+			require.Equal(t, ringadmin.HostActive, a.state())
 		})
 	}
 }
@@ -297,7 +298,7 @@ func TestOtherLocksBeginNoTerm(t *testing.T) {
 		h := a.startHost(hostsql.OpenBao)
 		lock, rival := h.NewLock("core/initialize-lock", "a"), b.startHost(hostsql.OpenBao).NewLock("core/initialize-lock", "b")
 		tryUntilGranted(t, lock)
-		require.Equal(t, backend.HostConnected, a.state())
+		require.Equal(t, ringadmin.HostConnected, a.state())
 		won, err := rival.Try(t.Context())
 		require.NoError(t, err)
 		require.False(t, won)

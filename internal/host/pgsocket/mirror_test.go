@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -58,7 +59,7 @@ func TestActiveServerScansWhileItWrites(t *testing.T) {
 func (a *agent) warnings() []string {
 	synctest.Wait()
 	_, found := a.Status()
-	return problem.Messages(found, backend.SeverityWarning)
+	return problem.Messages(found, ringadmin.SeverityWarning)
 }
 
 func TestRingWithoutAFeedWarns(t *testing.T) {
@@ -117,11 +118,11 @@ func TestStandbyIsReportedOnceItCanTakeOver(t *testing.T) {
 		spare(t, h)
 		campaign(a, h)
 		for range 5 {
-			require.Equal(t, backend.HostConnected, a.state())
+			require.Equal(t, ringadmin.HostConnected, a.state())
 			sleep(t.Context(), pollInterval)
 		}
 		close(ring.proceed)
-		require.Equal(t, backend.HostStandby, a.state())
+		require.Equal(t, ringadmin.HostStandby, a.state())
 	})
 }
 
@@ -130,7 +131,7 @@ func TestStandbyWithoutAMirrorIsReported(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := feedlessRing{newRing(t)}
 		startActive(t, ring, product)
-		require.Equal(t, backend.HostStandby, startStandby(t, ring, product).agent.state())
+		require.Equal(t, ringadmin.HostStandby, startStandby(t, ring, product).agent.state())
 	})
 }
 
@@ -147,11 +148,11 @@ func TestFormerActiveServerIsNoStandbyDuringACopy(t *testing.T) {
 
 		campaign(s.agent, s.Host)
 		for range 5 {
-			require.Equal(t, backend.HostConnected, s.agent.state())
+			require.Equal(t, ringadmin.HostConnected, s.agent.state())
 			sleep(t.Context(), pollInterval)
 		}
 		close(ring.proceed)
-		require.Equal(t, backend.HostStandby, s.agent.state())
+		require.Equal(t, ringadmin.HostStandby, s.agent.state())
 	})
 }
 

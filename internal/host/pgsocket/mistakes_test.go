@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
@@ -117,7 +118,7 @@ func TestUnknownQueryEndsNoTerm(t *testing.T) {
 			} else {
 				require.Equal(t, []problem.Problem{unknownStatement}, found, sql)
 			}
-			require.Equal(t, onlyReads, s.agent.state() == backend.HostActive, sql)
+			require.Equal(t, onlyReads, s.agent.state() == ringadmin.HostActive, sql)
 		})
 	}
 }
@@ -147,7 +148,7 @@ func TestProblemOutlivesTheHostUntilItsRestart(t *testing.T) {
 		_, err := a.startHost(hostsql.OpenBao).DB.ExecContext(t.Context(), `CREATE TABLE IF NOT EXISTS "custom" ()`)
 		require.ErrorContains(t, err, "remove table and ha_table")
 		a.hangUp()
-		require.Equal(t, backend.HostAbsent, a.state())
+		require.Equal(t, ringadmin.HostAbsent, a.state())
 		require.Len(t, a.problems(), 1)
 		a.startHost(hostsql.OpenBao)
 		require.Empty(t, a.problems())
@@ -194,7 +195,7 @@ func TestOthersDoNotDisturbTheHost(t *testing.T) {
 		require.NoError(t, psql.Close())
 
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.Empty(t, s.agent.problems())
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
@@ -41,7 +41,7 @@ func TestDroppedTransactionsOfAPluginAreReported(t *testing.T) {
 		}
 		require.Empty(t, drop(2*pluginFailures, encryptBatch))
 		require.Equal(t, []problem.Problem{pluginTransactions}, drop(pluginFailures, nothing))
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 
 		sleep(t.Context(), pluginWarningTime+renewInterval)
 		require.Empty(t, drop(0, nothing))

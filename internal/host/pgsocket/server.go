@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -213,10 +213,10 @@ func (s *Server) retireHost() {
 }
 
 // Status describes the host, and returns what an operator should know about it.
-func (s *Server) Status() (status backend.HostStatus, found []problem.Problem) {
+func (s *Server) Status() (status ringadmin.HostStatus, found []problem.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status = backend.HostStatus{Socket: s.listener.Addr().String(), Prefix: s.cfg.Prefix, State: backend.HostAbsent}
+	status = ringadmin.HostStatus{Socket: s.listener.Addr().String(), Prefix: s.cfg.Prefix, State: ringadmin.HostAbsent}
 	if h := s.host; h != nil {
 		status.State, status.Product, status.PID, status.Connections = h.state(), h.product, h.pid, len(h.conns)
 		found = slices.Concat(h.mirrorWarnings(), h.poolWarnings(), h.stanzaWarnings(), h.plugins.warnings())

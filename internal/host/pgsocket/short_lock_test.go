@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // An isolatedRing renews no session and reports no change once it is isolated, so an agent has only its clock to go by.
@@ -60,7 +61,7 @@ func TestShortLockOutlastsTheRenewalsOfItsHost(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		s := startWithShortLock(t, newRing(t), product)
 		sleep(t.Context(), 3*hostTTL)
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		require.NoError(t, s.Put(t.Context(), "key", nil))
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
@@ -63,10 +64,10 @@ func (h *host) openStore() error {
 	}{h.keys, labeledSessions{cfg.Node, h.sessionLabel}}, cfg.Clock)
 
 	var b backend.Backend = storage{h.keys, h.keeper, h}
-	if admin, ok := cfg.Node.(backend.Admin); ok { // The Store asks it whether another server could do better.
+	if admin, ok := cfg.Node.(ringadmin.Admin); ok { // The Store asks it whether another server could do better.
 		b = struct {
 			storage
-			backend.Admin
+			ringadmin.Admin
 		}{storage{h.keys, h.keeper, h}, admin}
 	}
 	store, err := hosting.New(b, cfg.Stanza, cfg.Log)

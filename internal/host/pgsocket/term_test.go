@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
@@ -119,7 +120,7 @@ func TestBrokenConnectionDoesNotEndATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startActive(t, newRing(t), hostsql.Vault)
 		startDriver(s.agent, pgxStatement).close()
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 	})
 }
 
@@ -138,7 +139,7 @@ func TestDeposedServerKeepsTheLockUntilItStepsDown(t *testing.T) {
 		<-old.lost
 		require.ErrorContains(t, old.Put(t.Context(), "key", nil), context.Canceled.Error())
 		sleep(t.Context(), 2*pollInterval)
-		require.Equal(t, backend.HostStandby, next.agent.state())
+		require.Equal(t, ringadmin.HostStandby, next.agent.state())
 		require.NoError(t, old.lock.Unlock(t.Context()))
 		<-next.active
 	})
@@ -200,7 +201,7 @@ func TestFailedWriteCannotLandLater(t *testing.T) {
 		}
 		s := startActive(t, ring, hostsql.Vault)
 		require.ErrorContains(t, s.Put(t.Context(), "key", nil), "nothing was changed")
-		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		for _, store := range late {
 			require.Equal(t, backend.Fenced, backend.CodeOf(store()))
 		}
@@ -214,7 +215,7 @@ func TestUndecidedWriteEndsTheTerm(t *testing.T) {
 		s := startActive(t, ring, hostsql.Vault)
 		ring.fenceless.Store(true)
 		require.ErrorContains(t, s.Put(t.Context(), "key", nil), context.Canceled.Error())
-		require.Equal(t, backend.HostConnected, s.agent.state())
+		require.Equal(t, ringadmin.HostConnected, s.agent.state())
 	})
 }
 
@@ -244,7 +245,7 @@ func TestReversalWithoutAMirrorEndsTheTerm(t *testing.T) {
 				s.abandon("key", "new")
 				ring.feedless.Store(true)
 				sleep(t.Context(), 4*time.Second)
-				require.Equal(t, backend.HostConnected, s.agent.state())
+				require.Equal(t, ringadmin.HostConnected, s.agent.state())
 			})
 		})
 	}
@@ -278,7 +279,7 @@ func TestAbandonedSettingIsStoredAfterItsTurn(t *testing.T) {
 }
 
 func TestAbandonedSettingThatIsRefusedEndsTheTerm(t *testing.T) {
-	for key, want := range map[string]string{setting: backend.HostConnected, "key": backend.HostActive} {
+	for key, want := range map[string]string{setting: ringadmin.HostConnected, "key": ringadmin.HostActive} {
 		synctest.Test(t, func(t *testing.T) {
 			ring := newScriptedRing(t)
 			ring.put = func(func() error) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
@@ -70,7 +71,7 @@ func TestNextTermWaitsForWrites(t *testing.T) {
 		require.NoError(t, s.lock.Unlock(t.Context()))
 		next := campaign(s.agent, s.Host)
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostConnected, s.agent.state())
+		require.Equal(t, ringadmin.HostConnected, s.agent.state())
 
 		close(proceed)
 		require.NoError(t, <-done)

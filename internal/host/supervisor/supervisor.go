@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // ErrRestartHost marks an error of Config.Start that no further attempt can overcome. The supervisor stops.
@@ -22,7 +23,7 @@ var ErrRestartHost = errors.New("restart the host")
 // A Process is a backend that can die.
 type Process interface {
 	backend.Backend
-	Status(context.Context) (*backend.Status, error)
+	Status(context.Context) (*ringadmin.Status, error)
 	// Done is closed when the backend has stopped, and Err then says why.
 	Done() <-chan struct{}
 	Err() error

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // A fake is a process in a ring.
@@ -31,8 +32,8 @@ func (f *fake) Done() <-chan struct{} { return f.died }
 func (f *fake) Err() error            { return f.err }
 func (f *fake) Left() bool            { return f.left }
 
-func (f *fake) Status(context.Context) (*backend.Status, error) {
-	return &backend.Status{RingID: f.ring}, nil
+func (f *fake) Status(context.Context) (*ringadmin.Status, error) {
+	return &ringadmin.Status{RingID: f.ring}, nil
 }
 
 // supervise returns a supervisor that knows the ring "home", and whose replacements are in the ring next.

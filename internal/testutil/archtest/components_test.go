@@ -42,7 +42,7 @@ var components = []component{
 // belowComponents are the packages of this module that any component may import. An entry that ends with a
 // slash stands for all packages below it. Package chord is absent, so no component can hold a *chord.Node.
 var belowComponents = []string{
-	"backend", "chord/ring", store,
+	"backend", "backend/ringadmin", "internal/extension", "chord/ring", store,
 	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/backup/increment", "internal/backup/snapfile", "internal/backup/standby", "internal/host/hostkeys",
 	"internal/host/receipt", "internal/admission", "internal/popping", "internal/problem", protocols, barriers,
 }

@@ -54,8 +54,8 @@ func rowOf(t *testing.T, path string) (folder string, row int) {
 
 // importable lists the packages of this module that other programs can import. backend/doc.go says which are for users.
 var importable = []string{
-	"agent", "agent/command", "backend", "backend/backendtest", "backend/hosting", "backend/memory", "chord", "chord/ring",
-	"gossip", "httpapi", "mesh", "plugin", "plugin/builtin", "plugin/plugintest", "plugin/proto",
+	"agent", "agent/command", "backend", "backend/backendtest", "backend/hosting", "backend/memory", "backend/ringadmin",
+	"chord", "chord/ring", "gossip", "httpapi", "mesh", "plugin", "plugin/builtin", "plugin/plugintest", "plugin/proto",
 }
 
 func TestEverythingElseIsInternal(t *testing.T) {

@@ -16,7 +16,7 @@ var allModules = flag.Bool("all-modules", false, "also check the adapters, whose
 // clientPackages match the packages of this module that a host built with the tag chordpluginonly may link. The
 // node, the HTTP API and the agent must stay out.
 var clientPackages = []string{
-	"backend", "backend/hosting", "internal/locking", "backend/openbao", "internal/opentx", "backend/vault",
+	"backend", "backend/ringadmin", "backend/hosting", "internal/locking", "backend/openbao", "internal/opentx", "backend/vault",
 	"plugin", "plugin/internal/self", "plugin/internal/testhook", "plugin/proto",
 	"internal/admission", "internal/base/*", "internal/popping", "internal/problem", "internal/format/conftext", "internal/format/textfile",
 	"internal/host/hostkeys", "internal/host/receipt", "internal/host/mirror", "internal/host/supervisor",

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -51,7 +52,7 @@ var linger atomic.Bool
 //     "deaf" ignores the context.
 //   - "stop_timeout": the result of StopTimeout.
 //   - "closed_file", "stopped_file", "rolled_back_file": files that record Close, Stop and each rollback.
-func open(ctx context.Context, config map[string]string) (backend.Backend, backend.Admin, error) {
+func open(ctx context.Context, config map[string]string) (backend.Backend, ringadmin.Admin, error) {
 	limits := backend.DefaultLimits()
 	m := &faultyStore{config: config, ended: make(chan struct{})}
 	for name, value := range config {
@@ -287,20 +288,20 @@ func (m *faultyStore) Close() error {
 // fakeAdmin returns fixed answers.
 type fakeAdmin struct{}
 
-func (fakeAdmin) Status(context.Context) (*backend.Status, error) {
-	return &backend.Status{Name: "a", Role: "client", State: "serving", Epoch: 1<<64 - 1, Quorum: true, UptimeSeconds: 1.5}, nil
+func (fakeAdmin) Status(context.Context) (*ringadmin.Status, error) {
+	return &ringadmin.Status{Name: "a", Role: "client", State: "serving", Epoch: 1<<64 - 1, Quorum: true, UptimeSeconds: 1.5}, nil
 }
 
-func (fakeAdmin) Members(context.Context) ([]backend.Member, error) {
-	return []backend.Member{{Name: "a", State: "alive"}, {Name: "b", State: "dead"}}, nil
+func (fakeAdmin) Members(context.Context) ([]ringadmin.Member, error) {
+	return []ringadmin.Member{{Name: "a", State: "alive"}, {Name: "b", State: "dead"}}, nil
 }
 
-func (fakeAdmin) Ring(context.Context) (*backend.Ring, error) {
+func (fakeAdmin) Ring(context.Context) (*ringadmin.Ring, error) {
 	return nil, backend.Errorf(backend.NotReady, "", "the ring is not known yet")
 }
 
-func (fakeAdmin) Locate(_ context.Context, key string) (*backend.Location, error) {
-	return &backend.Location{Key: key, Points: []string{"00ff"}, Owners: []backend.OwnerCopy{{Name: "a", Index: 1 << 52, Live: true}}}, nil
+func (fakeAdmin) Locate(_ context.Context, key string) (*ringadmin.Location, error) {
+	return &ringadmin.Location{Key: key, Points: []string{"00ff"}, Owners: []ringadmin.OwnerCopy{{Name: "a", Index: 1 << 52, Live: true}}}, nil
 }
 
 func (fakeAdmin) Leave(ctx context.Context) error {
@@ -311,17 +312,17 @@ func (fakeAdmin) Leave(ctx context.Context) error {
 	return nil
 }
 
-func (fakeAdmin) Remove(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+func (fakeAdmin) Remove(_ context.Context, req ringadmin.RemoveRequest) (*ringadmin.RemoveReport, error) {
 	if !slices.Contains(req.Names, "b") {
 		return nil, backend.Errorf(backend.Invalid, "", "there is no member %q", req.Names)
 	}
-	return &backend.RemoveReport{Epoch: 1<<64 - 1, Survivors: []string{fmt.Sprint(req.Force, req.Confirm)}, AtRisk: 0.5, Missing: req.Names}, nil
+	return &ringadmin.RemoveReport{Epoch: 1<<64 - 1, Survivors: []string{fmt.Sprint(req.Force, req.Confirm)}, AtRisk: 0.5, Missing: req.Names}, nil
 }
 
-func (fakeAdmin) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+func (fakeAdmin) Verify(ctx context.Context, q ringadmin.VerifyQuery) (*ringadmin.VerifyPage, error) {
 	if _, ok := ctx.Deadline(); ok {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return &backend.VerifyPage{Keys: q.Limit, More: q.Repair, Next: "<" + q.After + ">", Problems: []backend.KeyProblem{{Key: "k", Missing: []string{"b"}, Copies: 1, Owners: 2}}}, nil
+	return &ringadmin.VerifyPage{Keys: q.Limit, More: q.Repair, Next: "<" + q.After + ">", Problems: []ringadmin.KeyProblem{{Key: "k", Missing: []string{"b"}, Copies: 1, Owners: 2}}}, nil
 }

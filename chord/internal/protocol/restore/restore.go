@@ -36,7 +36,7 @@ type Request struct {
 	Name string
 	// Replace allows the restore to delete keys.
 	Replace bool
-	// From and Hold are as in backend.RestoreOptions.
+	// From and Hold are as in ringadmin.RestoreOptions.
 	From, Hold string
 	// CheckRoom, if not nil, returns an error if the snapshot would not fit. It is called only before keys are
 	// deleted, so that a wrong estimate cannot keep a ring empty or stopped.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -188,7 +189,7 @@ func (c *callers) inspect() {
 		case "locate":
 			n.Locate(ctx, "lock")
 		case "verify":
-			n.Verify(ctx, backend.VerifyQuery{Repair: oneIn(2)})
+			n.Verify(ctx, ringadmin.VerifyQuery{Repair: oneIn(2)})
 		case "zones":
 			n.Zones(ctx)
 		case "sessions":

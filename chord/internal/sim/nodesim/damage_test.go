@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // damageScenario flips bits in the tables of running and stopped members. It first damages a different value
@@ -183,7 +184,7 @@ func firstTable(table []byte) byte {
 // judgeDisks requires that all damage gets repaired.
 func (w *world) judgeDisks() {
 	w.await("progress", recoveryBound, func() error {
-		page, err := pick(w.running()...).proc.node.Verify(within(time.Minute), backend.VerifyQuery{})
+		page, err := pick(w.running()...).proc.node.Verify(within(time.Minute), ringadmin.VerifyQuery{})
 		if err == nil && len(page.Disks)+len(page.Silent) > 0 {
 			err = fmt.Errorf("verify reports %+v, and no answer from %v", page.Disks, page.Silent)
 		}

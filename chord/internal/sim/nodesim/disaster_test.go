@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
@@ -103,7 +104,7 @@ func restoreScenario(c *callers) {
 		var missed []string
 		c.operate("restore", func(n *chord.Instance) (err error) {
 			began = c.now()
-			_, missed, err = n.RestoreWithRecords(within(30*time.Second), backend.RestoreOptions{Replace: true}, snapshot, nil)
+			_, missed, err = n.RestoreWithRecords(within(30*time.Second), ringadmin.RestoreOptions{Replace: true}, snapshot, nil)
 			return err
 		})
 		c.checkPairs(writes, c.now(), func(pair, a, b int) {

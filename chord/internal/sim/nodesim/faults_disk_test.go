@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // These faults can cost a member its data.
@@ -106,7 +107,7 @@ func doubleDamageScenario(c *callers) {
 				}
 			}
 		}
-		_, err := intact.proc.node.Verify(within(time.Minute), backend.VerifyQuery{})
+		_, err := intact.proc.node.Verify(within(time.Minute), ringadmin.VerifyQuery{})
 		c.logf("OPERATOR verify with two bad sectors: %v", err)
 	case "overlap": // one block gets the first and the last key, so its hole includes the other member's
 		together(c.machines, (*machine).moveCellsToTables)

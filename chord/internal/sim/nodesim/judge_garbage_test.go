@@ -11,7 +11,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/store"
@@ -168,7 +168,7 @@ func (w *world) judgeIdleRing() {
 		return nil
 	})
 	w.await("progress", idleBound, func() error {
-		page, err := pick(w.running()...).proc.node.Verify(within(time.Minute), backend.VerifyQuery{})
+		page, err := pick(w.running()...).proc.node.Verify(within(time.Minute), ringadmin.VerifyQuery{})
 		if err == nil && len(page.Problems)+len(page.Silent) > 0 {
 			err = fmt.Errorf("verify reports %+v", page)
 		}

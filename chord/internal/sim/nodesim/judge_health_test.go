@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
 // healthBound is the time within which health must agree with what callers experience.
@@ -38,8 +39,8 @@ func (m *machine) experience() error {
 }
 
 // conditionOf returns what a status says about a member.
-func conditionOf(s *backend.Status, m *machine) string {
-	for _, u := range *cmp.Or(s.Unhealthy, new([]backend.MemberCondition)) {
+func conditionOf(s *ringadmin.Status, m *machine) string {
+	for _, u := range *cmp.Or(s.Unhealthy, new([]ringadmin.MemberCondition)) {
 		if u.Name == m.name {
 			return u.Condition
 		}
@@ -78,7 +79,7 @@ func (w *world) judgeHealth(healthy []*machine) {
 
 // compareHealth reports how the health of a member differs from the outcome of a call to it.
 func (m *machine) compareHealth(observers []*machine) error {
-	err, s := m.experience(), &backend.Status{}
+	err, s := m.experience(), &ringadmin.Status{}
 	if m.up() {
 		s = m.proc.node.Health()
 	}

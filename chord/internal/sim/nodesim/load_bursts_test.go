@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -147,8 +148,8 @@ func (f *ownFolder) readInto(ctx context.Context, p *process, got contents, how 
 	case how == "feed":
 		return f.follow(ctx, p.node, got)
 	case how == "snapshot":
-		return p.node.ReadInstant(ctx, func(at backend.Instance) error {
-			return at.Each(f.prefix, true, func(e *backend.InstantEntry) error {
+		return p.node.ReadInstant(ctx, func(at ringadmin.Instance) error {
+			return at.Each(f.prefix, true, func(e *ringadmin.InstantEntry) error {
 				got[e.Key] = bytes.Clone(e.Value)
 				return nil
 			})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 )
 
@@ -52,8 +53,8 @@ func (b *backupChain) begin() {
 func (b *backupChain) snapshot() map[string]string {
 	keys := map[string]string{}
 	_, _, err := b.callAt("snapshot", func(ctx context.Context, p *process) error {
-		return p.node.ReadInstant(ctx, func(at backend.Instance) error {
-			return at.Each("", true, func(e *backend.InstantEntry) error {
+		return p.node.ReadInstant(ctx, func(at ringadmin.Instance) error {
+			return at.Each("", true, func(e *ringadmin.InstantEntry) error {
 				if !e.Fleeting {
 					keys[e.Key] = string(e.Value)
 				}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -166,8 +167,8 @@ func (l *lists) requireAcked(name string, got map[string][]int, acked map[string
 func (l *lists) snapshot() {
 	acked, got := maps.Clone(l.acked), map[string][]int{}
 	name, _, err := l.callAt("snapshot", func(ctx context.Context, p *process) error {
-		return p.node.ReadInstant(ctx, func(at backend.Instance) error {
-			return at.Each("l/", true, func(e *backend.InstantEntry) error { got[e.Key] = numbers(&e.Entry); return nil })
+		return p.node.ReadInstant(ctx, func(at ringadmin.Instance) error {
+			return at.Each("l/", true, func(e *ringadmin.InstantEntry) error { got[e.Key] = numbers(&e.Entry); return nil })
 		})
 	})
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -47,7 +47,7 @@ func (w *world) remove(force bool, names ...string) {
 		if conf := w.configuration(); conf != nil && !conf.Joint() && !slices.Contains(conf.Names(), names[0]) {
 			return nil // an earlier attempt has taken effect
 		}
-		_, err := n.Remove(within(10*time.Second), backend.RemoveRequest{Names: names, Force: force, Confirm: force})
+		_, err := n.Remove(within(10*time.Second), ringadmin.RemoveRequest{Names: names, Force: force, Confirm: force})
 		if force && err != nil && w.now() > deadline {
 			w.judgeStuckRemoval(err)
 		}

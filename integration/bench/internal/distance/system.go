@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/etcd"
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/kv"
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/suite"
@@ -37,7 +37,7 @@ type member struct {
 	// store is a client that uses only this member, without a delay.
 	store kv.Store
 	// status is nil for etcd.
-	status func(context.Context) (*backend.Status, error)
+	status func(context.Context) (*ringadmin.Status, error)
 	// kill ends the process with SIGKILL, unless it has already ended.
 	kill func() error
 }

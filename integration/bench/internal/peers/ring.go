@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/kv"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
@@ -70,7 +70,7 @@ func ringSettings(cfg systemConfig) ([]map[string]string, error) {
 
 // waitAlive waits until a node is serving and sees all members as alive.
 func waitAlive(ctx context.Context, node interface {
-	Status(context.Context) (*backend.Status, error)
+	Status(context.Context) (*ringadmin.Status, error)
 }, members int) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

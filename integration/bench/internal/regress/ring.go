@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/suite"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
@@ -54,7 +55,7 @@ type store interface {
 	backend.Fencer
 	backend.Watcher
 	backend.ChangeFeed
-	Status(ctx context.Context) (*backend.Status, error)
+	Status(ctx context.Context) (*ringadmin.Status, error)
 }
 
 // endpoint holds the clients of one member. Only store is set for the plugin.

@@ -1,8 +1,10 @@
-package backend
+package ringadmin
 
 import (
 	"context"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // Instant is a backend that can provide a consistent cut of all its data, of any size, for backups.
@@ -26,7 +28,7 @@ type Instance interface {
 
 // InstantEntry is the state of a key in a consistent cut.
 type InstantEntry struct {
-	Entry
+	backend.Entry
 	// Size is the length of the value.
 	Size int
 	// Fleeting reports that the key is ephemeral: it is deleted when the session that holds it ends.
@@ -41,7 +43,7 @@ type Restorer interface {
 	//
 	// A failed restore into an empty backend is rolled back. If any other restore fails, or a restore is
 	// interrupted, the backend serves nothing until a later call succeeds. That call may supply no entries.
-	Restore(ctx context.Context, opts RestoreOptions, entries func(take func(*Entry) error) error) (keys int, err error)
+	Restore(ctx context.Context, opts RestoreOptions, entries func(take func(*backend.Entry) error) error) (keys int, err error)
 }
 
 // RestoreOptions are the options of Restore.

@@ -1,4 +1,4 @@
-package backend
+package ringadmin
 
 import "context"
 
@@ -23,13 +23,4 @@ type CompactReport struct {
 	DiskTotal uint64 `json:"disk_total"`
 	// Full reports that the member still rejects writes that would grow its data.
 	Full bool `json:"full"`
-}
-
-// SpaceChecker is a backend whose transactions store a second copy of the values that they delete until
-// they commit. A caller that does not need atomicity consults it before deleting a tree.
-type SpaceChecker interface {
-	// HasRoomToRewrite reports false if a disk is full and the values under prefix are so large that
-	// deleting them key by key frees space sooner. The result is advisory: the transaction is safe either
-	// way.
-	HasRoomToRewrite(ctx context.Context, prefix string) (bool, error)
 }

@@ -1,4 +1,4 @@
-package backend
+package ringadmin
 
 // The values of HostStatus.State.
 const (

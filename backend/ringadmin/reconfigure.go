@@ -1,4 +1,4 @@
-package backend
+package ringadmin
 
 // RemoveRequest requests the removal of members that are permanently gone or being retired.
 type RemoveRequest struct {
