@@ -10,14 +10,13 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/bulk"
 )
 
 const (
-	// bulkSize is the size from which a write is a bulk write. The smaller ones that a Gate runs at once stay within
-	// bulkWindow by their number.
-	bulkSize = bulkWindow / MaxConcurrent
 	// bulkWindow is how many bytes of bulk writes one node runs at once. It is one batch of an owner's store, so a
-	// renewal finds at most one such batch ahead of it for each node that writes.
+	// renewal finds at most one such batch ahead of it for each node that writes. The smaller writes that a Gate runs
+	// at once stay within the same size by their number.
 	bulkWindow = 8 << 20
 	// bulkTarget, plus bulkTrips round trips, is how long a bulk write may take before it is a sign of congestion. A
 	// renewal waits in the same queues, and has two seconds at the shortest TTL.
@@ -30,9 +29,6 @@ const (
 	// owners that are down, or for a transaction, and must not hold up the writes of other keys.
 	bulkLease = 10 * time.Second
 )
-
-// IsBulk reports whether a write of so many bytes is queued, and shed, before smaller ones.
-func IsBulk(bytes int) bool { return bytes >= bulkSize }
 
 // ValueBytes returns the size of the values in a transaction.
 func ValueBytes(ops []backend.TxnOp) (bytes int) {
@@ -65,7 +61,7 @@ func NewBulkGate(roundTrip func() time.Duration) *BulkGate {
 // write never waits, and one that is larger than the window runs alone. Enter returns a NotReady error if the queue is
 // full, or once half of the time until the deadline of ctx has passed.
 func (g *BulkGate) Enter(ctx context.Context, key string, bytes int) (leave func(), err error) {
-	if !IsBulk(bytes) {
+	if bytes < bulk.Size {
 		return func() {}, nil
 	}
 	part := int64(min(bytes, bulkWindow))
@@ -88,7 +84,7 @@ func (g *BulkGate) Enter(ctx context.Context, key string, bytes int) (leave func
 
 // ObserveOther tells the gate that another node has sent this one a write of so many bytes.
 func (g *BulkGate) ObserveOther(bytes int) {
-	if IsBulk(bytes) {
+	if bytes >= bulk.Size {
 		g.others.Add(1)
 	}
 }

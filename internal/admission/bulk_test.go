@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/bulk"
 )
 
 func newBulkGate(roundTrip time.Duration) *BulkGate {
@@ -32,11 +33,11 @@ func TestBulkWritesShareAWindow(t *testing.T) {
 			require.Zero(t, waited)
 			time.AfterFunc(bulkTarget, leave)
 		}
-		_, waited := enterBulk(t, g, bulkSize-1)
+		_, waited := enterBulk(t, g, bulk.Size-1)
 		require.Zero(t, waited, "a small write passes a full window")
 		_, waited = enterBulk(t, g, 2*bulkWindow)
 		require.Equal(t, bulkTarget, waited, "a write that exceeds the window runs alone")
-		_, waited = enterBulk(t, g, bulkSize)
+		_, waited = enterBulk(t, g, bulk.Size)
 		require.Equal(t, bulkLease, waited, "a write that hangs gives its part up")
 	})
 }
@@ -52,8 +53,8 @@ func TestBulkGatePausesAfterSlowWritesThatCompete(t *testing.T) {
 	}{
 		"a lone writer":            {took: took},
 		"a queue":                  {took: took, isQueued: true, least: least, most: most},
-		"another node":             {took: took, others: bulkSize, least: least, most: most},
-		"its small writes":         {took: took, others: bulkSize - 1},
+		"another node":             {took: took, others: bulk.Size, least: least, most: most},
+		"its small writes":         {took: took, others: bulk.Size - 1},
 		"a quick write":            {took: bulkTarget, isQueued: true},
 		"distant members":          {roundTrip: excess / bulkTrips, took: took, isQueued: true},
 		"a write that nearly hung": {took: bulkLease - time.Second, isQueued: true, least: minBulkPause * maxBulkExcess, most: maxBulkPause * maxBulkExcess},
@@ -85,12 +86,12 @@ func TestBulkWriteIsShedWhileItHasTimeLeft(t *testing.T) {
 		leave, _ := enterBulk(t, g, bulkWindow)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		_, err := g.Enter(ctx, "k", bulkSize)
+		_, err := g.Enter(ctx, "k", bulk.Size)
 		require.ErrorIs(t, err, backend.ErrNotReady)
 		require.Equal(t, time.Second, time.Since(began))
 
 		g.waiting.Add(MaxWaiting)
-		_, err = g.Enter(t.Context(), "k", bulkSize)
+		_, err = g.Enter(t.Context(), "k", bulk.Size)
 		require.ErrorIs(t, err, backend.ErrNotReady)
 		g.waiting.Add(-MaxWaiting)
 		leave()

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
-	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/bulk"
 )
 
 // slowCommit is the batch latency above which the store logs a warning.
@@ -163,7 +163,7 @@ func (q *commitQueue) add(requests ...request) {
 // renewals and other small writes.
 func (s *Store) Overloaded(bytes int) bool {
 	limit := s.opts.MaxQueueBytes
-	if admission.IsBulk(bytes) {
+	if bytes >= bulk.Size {
 		limit = limit / 8 * bulkEighths
 	}
 	s.commits.mu.Lock()

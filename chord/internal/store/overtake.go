@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/bulk"
 )
 
 // A large value has a batch of its own, and a renewal must not wait for several of them. Shards do not depend on each
@@ -24,7 +24,7 @@ func (q *commitQueue) overtake(limit int) int {
 		if len(r.writes) == 0 || r.withNext {
 			break
 		}
-		if behind[r.shard] || admission.IsBulk(r.bytes) {
+		if behind[r.shard] || r.bytes >= bulk.Size {
 			behind[r.shard], rest = true, append(rest, r)
 		} else {
 			small = append(small, r)
