@@ -200,6 +200,9 @@ var listFaults = []fault{
 	{name: "List ignores the limit", caught: []string{"More reports that the limit truncated a List", "the pages of a List add up to the whole listing"}, breaks: func(h *hooks) {
 		h.query(func(q *backend.ListQuery) { q.Limit = 0 })
 	}},
+	{name: "List ignores the limit in bytes", caught: []string{"List ends a page at a number of bytes, but not before its first item"}, breaks: func(h *hooks) {
+		h.query(func(q *backend.ListQuery) { q.Bytes = 0 })
+	}},
 	{name: "List gives values and nothing else", caught: []string{"List returns whole entries when values are requested"}, breaks: func(h *hooks) {
 		h.result(func(_ backend.ListQuery, res *backend.ListResult) {
 			for i, it := range res.Items {
