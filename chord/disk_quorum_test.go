@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
@@ -104,7 +105,8 @@ type diskWrite struct {
 	do               func(ctx context.Context, n *Node, key string, value []byte) error
 }
 
-var testFence = backend.Fence{Key: "lock", Token: 1}
+// testFence is the one fence that the owners accept without a holder.
+var testFence = backend.Fence{Key: ringkeys.HostLock, Token: ringkeys.FirstIdleToken}
 
 var diskWrites = []diskWrite{
 	{"put", 2, 1, func(ctx context.Context, n *Node, key string, value []byte) error {

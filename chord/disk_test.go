@@ -153,7 +153,7 @@ func TestDeletesFitOnAFullDisk(t *testing.T) {
 		},
 		"fenced": func(t *testing.T, n *Node, keys []string) {
 			for _, key := range keys {
-				require.NoError(t, n.Delete(within(t, testTimeout), key, backend.DeleteOptions{Fence: backend.Fence{Key: "lock", Token: 1}}))
+				require.NoError(t, n.Delete(within(t, testTimeout), key, backend.DeleteOptions{Fence: testFence}))
 			}
 		},
 	}
@@ -214,7 +214,7 @@ func TestExhaustedMemberAcceptsPlainDeletes(t *testing.T) {
 	require.ErrorContains(t, err, "nearly full", "even a value of the same size should be refused")
 	require.ErrorContains(t, takeLock(t, n, "lock"), "nearly full", "a takeover has its allowance only while there is some room")
 	require.ErrorIs(t, deleteBulkTree(within(t, testTimeout), n), backend.ErrTooLarge)
-	err = n.Delete(within(t, testTimeout), keys[0], backend.DeleteOptions{Fence: backend.Fence{Key: "lock", Token: 1}})
+	err = n.Delete(within(t, testTimeout), keys[0], backend.DeleteOptions{Fence: testFence})
 	require.ErrorContains(t, err, "delete keys without a fence")
 	for _, key := range keys {
 		require.NoError(t, n.Delete(within(t, testTimeout), key, backend.DeleteOptions{}))
