@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/grace"
 )
 
 // ringPollInterval is how often a replacement is polled until it knows its ring.
@@ -70,7 +71,13 @@ func (s *Supervisor) recordRing(ctx context.Context, key string, b backend.Backe
 	if s.ringKnown.Load() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	// The operation has succeeded, so a caller that gives up just now should still get its result.
+	lasting, release := context.WithCancel(context.WithoutCancel(ctx))
+	defer release()
+	lasting, end := grace.Extend(lasting, grace.Write)
+	defer end()
+	defer context.AfterFunc(ctx, release)()
+	ctx, cancel := context.WithTimeout(lasting, s.cfg.Timeout)
 	defer cancel()
 	select {
 	case s.ringQuery <- struct{}{}:
