@@ -77,10 +77,11 @@ var fenceCases = []testCase{
 		first, old := c.lockAndFence("lock")
 		c.unlock(first)
 		second := c.lock("lock", backend.LockOptions{})
-		defer c.unlock(second)
 		_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: backend.FenceOf(second)})
 		require.NoError(c, err)
 		c.requireFenced(old)
+		c.unlock(second)
+		c.requireFenced(backend.FenceOf(second)) // Its own fence is still not raised.
 	}},
 	{"a transaction begun under an older fence cannot commit", func(c *check) {
 		first, old := c.lockAndFence("lock")

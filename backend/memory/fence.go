@@ -92,13 +92,13 @@ func (s *Store) checkFence(key string, f backend.Fence) error {
 	newest := s.fences[f.Key]
 	switch {
 	case f.Token < newest:
-		return backend.Errorf(backend.Fenced, key, "token %d of lock %q is outdated: the present holder's is %d; stop writing", f.Token, f.Key, newest)
+		return backend.Errorf(backend.Fenced, key, "token %d of lock %q is outdated: a newer one, %d, is in force; stop writing", f.Token, f.Key, newest)
 	case f.Token == newest, ringkeys.IsIdleFence(f.Key, f.Token, newest):
 		return nil
 	case !s.isHeldBy(f):
 		return backend.Errorf(backend.Fenced, key, "token %d no longer holds lock %q; stop writing", f.Token, f.Key)
 	case newest != 0:
-		s.fences[f.Key] = f.Token
+		s.fences[f.Key] = f.Token - 1 // No holder has had this token, so f stays unraised.
 	}
 	return nil
 }

@@ -34,6 +34,11 @@ const (
 // Fence raises a fence. Once it returns nil, the owners reject every write that carries an older token of
 // the lock.
 func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
+	return f.raise(ctx, want, want.Token)
+}
+
+// raise makes the owners reject all tokens below oldest, on behalf of the holder of want.
+func (f *Fencer) raise(ctx context.Context, want backend.Fence, oldest uint64) error {
 	if err := f.core.Limits.CheckKey(want.Key); err != nil {
 		return err
 	}
@@ -57,7 +62,7 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 		return backend.TooManyFences(want.Key)
 	}
 	r := f.Ring(ctx)
-	err := fence.Raise(r, want.Key, want.Token)
+	err := fence.Raise(r, want.Key, oldest)
 	var below *backend.Error
 	switch {
 	case errors.Is(err, fence.ErrNewer):
@@ -68,7 +73,8 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 		return &backend.Error{Code: backend.NoQuorum, Key: want.Key, Message: "the fence is not in force yet; see chord-plugin status, and try again", Cause: err}
 	}
 	_ = f.Refresh(ctx, want.Key) // updates a client's table; the fence is in force even if this fails
-	if isFirst { // A successor that found no fence relies on its lock alone; see Unraised.
+	// A successor that found no fence relies on its lock alone; see Unraised.
+	if isFirst {
 		return f.checkHolder(ctx, want)
 	}
 	return nil

@@ -26,19 +26,30 @@ func (f *Fencer) Enforces(of backend.Fence) bool {
 }
 
 // Unraised reports whether a write with the fence must check the lock. If an earlier holder has raised a fence, its writes
-// check nothing else, so Unraised first raises this one.
+// check nothing else, so Unraised first has the owners reject them. It puts the token before this one into force, which no
+// holder has had, because a release lies between any two. The fence itself thus stays unraised.
 func (f *Fencer) Unraised(ctx context.Context, of backend.Fence) (bool, error) {
 	if f.Enforces(of) {
 		return false, nil
+	}
+	if f.rejectsBelow(of.Key, of.Token-1) {
+		return true, nil
 	}
 	stored, err := f.replica.Registers(ctx).Read(register.FenceKey(of.Key))
 	if err != nil || !stored.Live {
 		return true, err
 	}
-	switch err := f.Fence(ctx, of); backend.CodeOf(err) {
-	case 0, backend.LockLost, backend.Fenced: // Fence has refreshed the table in any case.
+	switch err := f.raise(ctx, of, of.Token-1); backend.CodeOf(err) {
+	case 0, backend.LockLost, backend.Fenced: // raise has refreshed the table in any case.
 		return !f.Enforces(of), nil
 	default:
 		return true, err
 	}
+}
+
+// rejectsBelow reports whether a raise of the lock's fence to the given token is known to be complete.
+func (f *Fencer) rejectsBelow(lock string, token uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return token != 0 && f.known[lock].Sealed.Token == token
 }
