@@ -12,5 +12,6 @@ const (
 // IsIdleFence reports whether a fence is one with which a server writes while nobody holds its lock, as during an
 // initialization. Such a fence is valid until a holder raises a higher one. inForce is the lock's raised token, or 0.
 func IsIdleFence(lock string, token, inForce uint64) bool {
-	return strings.HasSuffix(lock, HostLock) && (token == FirstIdleToken || inForce != 0 && token > inForce)
+	isHostLock := lock == HostLock || strings.HasSuffix(lock, "/"+HostLock)
+	return isHostLock && (token == FirstIdleToken || inForce != 0 && token > inForce)
 }
