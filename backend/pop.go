@@ -24,7 +24,8 @@ func PopOr(ctx context.Context, b Backend, key string, fallback []byte) ([]byte,
 // although ctx ends, and returns an entry that it may have deleted together with UnknownOutcome.
 //
 // A single caller takes the keys in byte order, so name the jobs of a queue by their time. Rivals spread over the first
-// keys, at most 1,000, and all keep returning to the very first.
+// keys, at most 1,000, and all keep returning to the very first. Concurrent calls with the same b and prefix share their
+// listings, for which b sees the values of only one caller's context.
 func PopUnder(ctx context.Context, b Backend, prefix string) (*Entry, error) {
 	q, leave := queues.Join(target{b, prefix})
 	defer func() { leave(q.relevantFor()) }()

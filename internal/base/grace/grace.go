@@ -19,13 +19,23 @@ func Extend(ctx context.Context, period time.Duration) (context.Context, context
 	if ctx.Err() != nil {
 		return ctx, func() {}
 	}
-	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	extended, cancel := withLaterDeadline(ctx, period)
 	stop := context.AfterFunc(ctx, func() {
-		timer := time.AfterFunc(period, cancel)
-		context.AfterFunc(extended, func() { timer.Stop() })
+		if _, expires := extended.Deadline(); !expires || ctx.Err() == context.Canceled {
+			timer := time.AfterFunc(period, cancel)
+			context.AfterFunc(extended, func() { timer.Stop() })
+		}
 	})
 	return extended, func() {
 		stop()
 		cancel()
 	}
+}
+
+// withLaterDeadline detaches ctx, but keeps a deadline, so that a store that misses it is not taken for canceled.
+func withLaterDeadline(ctx context.Context, period time.Duration) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(period))
+	}
+	return context.WithCancel(context.WithoutCancel(ctx))
 }
