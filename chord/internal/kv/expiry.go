@@ -31,9 +31,6 @@ const (
 	maxQuorumless = maxRetries / 2
 	// maxLifetimes is how many expiring registers a lane tracks. Any others expire late.
 	maxLifetimes = 500_000
-	// maxLongLifetimes is how many keys may be tracked before no further one with a lifetime beyond session.Horizon is.
-	// The rest of the lane is left to keys that could not wait for the next pass over the index.
-	maxLongLifetimes = maxLifetimes / 5
 	// sweepInterval is the time between two sweeps for the keys of ended sessions. Each reads sweepPageSize rows.
 	sweepInterval = 5 * time.Second
 	sweepPageSize = 512
@@ -254,7 +251,7 @@ func (e *expirer) track(key string, v *register.Value) {
 		lifetimes.Forget(key)
 		return
 	}
-	if v.Expires <= session.Horizon || lifetimes.Len() < maxLongLifetimes || lifetimes.Tracks(key) {
+	if lifetimes.HasRoomFor(key, v.Expires, age) {
 		lifetimes.Observe(now, key, v)
 		lifetimes.Backdate(now, key, v.Index(), age)
 	}

@@ -14,12 +14,17 @@ type Lifetimes struct {
 	step     time.Duration
 	capacity int
 	known    map[string]*lifetime
+	// long counts the known registers whose lifetime exceeds Horizon.
+	long int
 	// failed holds the registers whose last expiry attempt failed, and queue holds the others.
 	queue, failed queue
 }
 
 // Horizon is the longest part of a key's lifetime that a node measures by itself. A Timeline measures what comes before.
 const Horizon = time.Hour
+
+// longShare divides the capacity to give the share of the keys that live beyond Horizon.
+const longShare = 5
 
 // maxBackoff is the maximum number of times that the retry delay is doubled.
 const maxBackoff = 5
@@ -64,8 +69,21 @@ func NewLifetimes(step time.Duration, capacity int) *Lifetimes {
 // Len returns the number of tracked registers.
 func (l *Lifetimes) Len() int { return len(l.known) }
 
-// Tracks reports whether a register is tracked.
-func (l *Lifetimes) Tracks(key string) bool { return l.known[key] != nil }
+// HasRoomFor reports whether a key with the given lifetime and age should be observed. Those that live beyond Horizon get
+// only a share of the capacity until they are due, because a Timeline can tell their age later too.
+func (l *Lifetimes) HasRoomFor(key string, lifetime, age time.Duration) bool {
+	return lifetime <= Horizon || age >= lifetime || l.long < l.capacity/longShare || l.known[key] != nil
+}
+
+// setTTL sets the lifetime of k, which is 0 for one that is being forgotten.
+func (l *Lifetimes) setTTL(k *lifetime, ttl time.Duration) {
+	if k.ttl > Horizon {
+		l.long--
+	}
+	if k.ttl = ttl; ttl > Horizon {
+		l.long++
+	}
+}
 
 // Observe records this node's copy of a register, which may be out of date. now must come from a local
 // monotonic clock, and is compared only with other readings of that clock.
@@ -93,7 +111,8 @@ func (l *Lifetimes) Observe(now time.Duration, key string, v *register.Value) {
 	if !holds(ruleOwnClock) {
 		k.since = time.Duration(v.Index()) * time.Microsecond
 	}
-	k.index, k.ttl, k.step = v.Index(), v.Expires, l.stepOf(key, v)
+	l.setTTL(k, v.Expires)
+	k.index, k.step = v.Index(), l.stepOf(key, v)
 	k.at = k.deadline()
 	heap.Fix(&l.queue, k.heapIndex)
 }
@@ -196,6 +215,7 @@ func (k *lifetime) deadline() time.Duration {
 }
 
 func (l *Lifetimes) forget(k *lifetime) {
+	l.setTTL(k, 0)
 	delete(l.known, k.key)
 	heap.Remove(l.queueOf(k), k.heapIndex)
 }

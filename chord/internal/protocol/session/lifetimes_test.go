@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
@@ -184,4 +186,21 @@ func TestShortSessions(t *testing.T) {
 			t.Errorf("%+v is retried after %v", test.session, next-turn)
 		}
 	}
+}
+
+func TestLongLifetimesHaveTheirOwnShare(t *testing.T) {
+	l := NewLifetimes(time.Second, 2*longShare)
+	for _, key := range []string{"a", "b", "c"} {
+		l.Observe(0, key, at(1, Horizon))
+	}
+	require.True(t, l.HasRoomFor("x", 2*Horizon, Horizon), "shorter lifetimes take none of it")
+	l.Observe(0, "x", at(1, 2*Horizon))
+	l.Observe(0, "y", at(1, 2*Horizon))
+	require.False(t, l.HasRoomFor("z", 2*Horizon, Horizon))
+	require.True(t, l.HasRoomFor("z", 2*Horizon, 2*Horizon), "a key that is due needs none")
+	l.Observe(0, "x", at(2, Horizon))
+	require.True(t, l.HasRoomFor("z", 2*Horizon, Horizon))
+	l.Observe(0, "z", at(1, 2*Horizon))
+	l.Forget("y")
+	require.True(t, l.HasRoomFor("y", 2*Horizon, Horizon))
 }
