@@ -59,7 +59,10 @@ func (k *Keeper) lock(ctx context.Context, opts backend.LockOptions, policy busy
 	}
 	w := &waiter{k: k, s: s, key: opts.Key, own: own, policy: policy, backoff: newBackoff(k.clock), freeAt: noIndex}
 	defer w.end()
-	l, err := w.acquire(ctx, backend.TxnOp{Verb: backend.VerbLock, Key: opts.Key, Value: opts.Value, Session: s.id})
+	var l backend.Lock
+	if err = k.awaitRelease(ctx, s, opts.Key); err == nil {
+		l, err = w.acquire(ctx, backend.TxnOp{Verb: backend.VerbLock, Key: opts.Key, Value: opts.Value, Session: s.id})
+	}
 	if err != nil {
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -46,6 +47,24 @@ func TestUnlockEndsWithItsContext(t *testing.T) {
 			f.requireNoSessions()
 		})
 	}
+}
+
+func TestLockWaitsForAnUnlockOfItsSession(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		s, err := f.mem.CreateSession(f.ctx, backend.SessionOptions{TTL: time.Hour})
+		require.NoError(t, err)
+		opts := backend.LockOptions{Key: "k", Session: s.ID}
+		first := f.lock(opts)
+		f.store.on("Get", times(1, fails(backend.NoQuorum)))
+		ended, cancel := context.WithCancel(f.ctx)
+		cancel()
+		require.ErrorIs(t, first.Unlock(ended), backend.ErrUnknownOutcome)
+		synctest.Wait()
+		second := f.lock(opts)
+		f.elapse(time.Minute)
+		require.False(t, isLost(second))
+		require.Greater(t, second.Token(), first.Token())
+	})
 }
 
 func TestUnlockFails(t *testing.T) {

@@ -20,6 +20,8 @@ type session struct {
 	// users counts the session's locks and pending Lock calls.
 	users int
 	locks map[*lock]struct{}
+	// releasing holds the releases in progress, by key.
+	releasing map[string]*unlocking
 	// deadline is the earliest time at which the session may expire, if it has a TTL.
 	deadline time.Duration
 	// renewErr is the error of the latest renewal that ended, or nil if that renewal succeeded.
@@ -60,7 +62,8 @@ func (k *Keeper) openSession(ctx context.Context, opts backend.LockOptions) (*se
 	}
 	s := k.sessions[made.ID]
 	if s == nil {
-		s = &session{id: made.ID, ttl: made.TTL, deletes: made.Behavior == backend.BehaviorDelete, locks: map[*lock]struct{}{}}
+		s = &session{id: made.ID, ttl: made.TTL, deletes: made.Behavior == backend.BehaviorDelete, locks: map[*lock]struct{}{},
+			releasing: map[string]*unlocking{}}
 		s.ctx, s.cancel = context.WithCancel(k.ctx)
 		k.sessions[s.id] = s
 	}

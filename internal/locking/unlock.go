@@ -2,6 +2,7 @@ package locking
 
 import (
 	"context"
+	"errors"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -33,15 +34,40 @@ func (l *lock) beginUnlock() *unlocking {
 			return earlier
 		}
 	}
-	err := l.k.background(l.key, func() {
-		defer close(u.done)
-		u.err = l.unlock()
-	})
-	if err != nil {
-		u.err = err
-		close(u.done)
+	l.k.mu.Lock()
+	l.s.releasing[l.key] = u
+	l.k.mu.Unlock()
+	if err := l.k.background(l.key, func() { l.endUnlock(u, l.unlock()) }); err != nil {
+		l.endUnlock(u, err)
 	}
 	return u
+}
+
+func (l *lock) endUnlock(u *unlocking, err error) {
+	l.k.mu.Lock()
+	defer l.k.mu.Unlock()
+	if l.s.releasing[l.key] == u {
+		delete(l.s.releasing, l.key)
+	}
+	u.err = err
+	close(u.done)
+}
+
+// awaitRelease waits until a session is not releasing key. It would otherwise acquire the key while it still holds it,
+// and then lose it to that release.
+func (k *Keeper) awaitRelease(ctx context.Context, s *session, key string) error {
+	k.mu.Lock()
+	u := s.releasing[key]
+	k.mu.Unlock()
+	if u == nil {
+		return nil
+	}
+	select {
+	case <-u.done:
+		return nil
+	case <-ctx.Done():
+		return k.notAcquiredError(ctx, key, false, errors.New("an earlier Unlock is still releasing the key"))
+	}
 }
 
 func (l *lock) awaitUnlock(ctx context.Context, u *unlocking) error {
