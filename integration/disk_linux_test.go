@@ -47,7 +47,7 @@ func TestFullDisk(t *testing.T) {
 	r.must(m.Restart(r.ctx))
 	l.Run(time.Second)
 	report := l.Stop()
-	if n := report.Writes(m.Name, failed, end); n > 0 {
+	if n := report.WritesBegun(m.Name, failed, end); n > 0 {
 		t.Errorf("%d writes were acknowledged after the disk had failed", n)
 	}
 	others := append([]*cluster.Member{r.Members[0]}, r.Members[2:]...)

@@ -92,6 +92,17 @@ func (r *Report) Writes(member string, from, to time.Duration) int {
 	return n
 }
 
+// WritesBegun counts the successful writes at a member that began between from and to.
+func (r *Report) WritesBegun(member string, from, to time.Duration) int {
+	n := 0
+	for _, o := range r.Operations {
+		if o.Member == member && isWrite(o) && o.Call >= from && o.Return <= to {
+			n++
+		}
+	}
+	return n
+}
+
 // Slowest returns the successful operation with the highest latency at the given members.
 func (r *Report) Slowest(members ...string) (slowest judge.Operation) {
 	for _, o := range r.Operations {
