@@ -148,8 +148,15 @@ func requireUpgraded(r *ring, rel golden.Release) {
 		_, err := targets[0].Backend.(backend.FenceAdmin).DropFence(ctx, upgradeLock)
 		return err
 	}))
-	_, err := targets[1].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: backend.Fence{Key: upgradeLock, Token: 1}})
+	fences, err := targets[1].Backend.(backend.FenceAdmin).Fences(r.ctx)
 	r.must(err)
+	for _, f := range fences {
+		require.NotEqual(r.t, upgradeLock, f.Key)
+	}
+	if r.Members[1].Binary == binary { // The releases accept any token once its fence is gone.
+		_, err = targets[1].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: backend.Fence{Key: upgradeLock, Token: 1}})
+		require.Equal(r.t, backend.Fenced, backend.CodeOf(err), err)
+	}
 }
 
 // requireNoWayBack checks that a release of a lower level refuses an upgraded data directory, and does it no harm.
