@@ -12,8 +12,8 @@ const MaxToken = 1<<53 - 1
 // Fencer is a backend that rejects writes from former holders of a lock; see FenceOf.
 type Fencer interface {
 	// Fence raises the fence of a lock, which suits a lasting role such as a leader's. The holder's writes then need no check
-	// of the lock, and cost no more than any others. In return they succeed even after the lock is lost, until a later
-	// holder calls Fence or writes with its own fence.
+	// of the lock, and cost no more than any others. In return they succeed even after the lock is lost, until the next
+	// holder has acquired it.
 	//
 	// Once Fence returns, every write that carries an older token of that lock fails with Fenced, regardless of which
 	// member receives it, and no partially completed write of that kind becomes visible later. A fence is durable and lasts

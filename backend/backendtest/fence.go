@@ -73,13 +73,13 @@ var fenceCases = []testCase{
 			require.Empty(c, c.fences(admin), "such fences count toward no limit")
 		}
 	}},
-	{"a write with a newer token supersedes a raised fence", func(c *check) {
+	{"the next holder supersedes a raised fence", func(c *check) {
 		first, old := c.lockAndFence("lock")
 		c.unlock(first)
 		second := c.lock("lock", backend.LockOptions{})
+		c.requireFenced(old)
 		_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: backend.FenceOf(second)})
 		require.NoError(c, err)
-		c.requireFenced(old)
 		c.unlock(second)
 		c.requireFenced(backend.FenceOf(second)) // Its own fence is still not raised.
 	}},
@@ -132,8 +132,7 @@ var fenceCases = []testCase{
 		third := c.lock("lock", backend.LockOptions{})
 		require.NoError(c, c.b.Delete(c.ctx, c.key("lock"), backend.DeleteOptions{}))
 		c.fails(c.fence(backend.FenceOf(third)), backend.LockLost, c.key("lock"))
-		_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: backend.FenceOf(second)})
-		require.NoError(c, err, "a fence that was refused is in force")
+		c.requireFenced(backend.FenceOf(third)) // It would not be if the refused call had raised it.
 	}},
 	{"a fence outlives the key of its lock", func(c *check) {
 		first, old := c.lockAndFence("lock")

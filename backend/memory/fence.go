@@ -86,8 +86,8 @@ func (s *Store) isHeld(key string) bool {
 	return e != nil && e.Session != ""
 }
 
-// checkFence returns a Fenced error for key unless f is the raised fence of its lock, or holds that lock. In the latter case, it
-// supersedes a raised fence. The caller holds mu.
+// checkFence returns a Fenced error for key unless f is the raised fence of its lock, or holds that lock.
+// The caller holds mu.
 func (s *Store) checkFence(key string, f backend.Fence) error {
 	newest := s.fences[f.Key]
 	switch {
@@ -97,10 +97,16 @@ func (s *Store) checkFence(key string, f backend.Fence) error {
 		return nil
 	case !s.isHeldBy(f):
 		return backend.Errorf(backend.Fenced, key, "token %d no longer holds lock %q; stop writing", f.Token, f.Key)
-	case newest != 0:
-		s.fences[f.Key] = f.Token - 1 // No holder has had this token, so f stays unraised.
 	}
 	return nil
+}
+
+// supersede ends the raised fence of a lock that has just been acquired with the given token. No holder has had the token
+// before it, so the new fence stays unraised. The caller holds mu for writing.
+func (s *Store) supersede(lock string, token uint64) {
+	if s.fences[lock] != 0 && !ringkeys.IsHostLock(lock) {
+		s.fences[lock] = token - 1
+	}
 }
 
 // isHeldBy reports whether the token of f holds its lock. The caller holds mu.

@@ -49,6 +49,7 @@ func (s *Store) install(key string, e *backend.Entry) uint64 {
 		}
 		if e.Session != "" && e.LockToken == 0 {
 			e.LockToken = s.index
+			s.supersede(key, s.index)
 		}
 		s.entries[key] = e
 	}

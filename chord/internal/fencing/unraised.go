@@ -47,6 +47,16 @@ func (f *Fencer) Unraised(ctx context.Context, of backend.Fence) (bool, error) {
 	}
 }
 
+// Supersede ends the writes of an earlier holder that has raised its fence, on behalf of one that has just acquired the
+// lock. The former could otherwise write between the latter's reads and its first write. A server raises its own fence.
+func (f *Fencer) Supersede(ctx context.Context, of backend.Fence) error {
+	if ringkeys.IsHostLock(of.Key) || f.core.State().Member && f.InForce(of.Key) == 0 {
+		return nil
+	}
+	_, err := f.Unraised(ctx, of)
+	return err
+}
+
 // rejectsBelow reports whether a raise of the lock's fence to the given token is known to be complete.
 func (f *Fencer) rejectsBelow(lock string, token uint64) bool {
 	f.mu.Lock()

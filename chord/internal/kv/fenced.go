@@ -55,6 +55,20 @@ func (s *Service) unraised(ctx context.Context, ops []backend.TxnOp) (unraised m
 	return unraised, nil
 }
 
+// supersede ends the raised fences of the locks that a transaction has acquired.
+func (s *Service) supersede(ctx context.Context, ops []backend.TxnOp, res *backend.TxnResult) error {
+	for _, r := range res.Results {
+		if ops[r.Op].Verb != backend.VerbLock {
+			continue
+		}
+		if err := s.fencing.Supersede(ctx, backend.Fence{Key: r.Entry.Key, Token: r.Entry.LockToken}); err != nil {
+			return backend.WithContextError(ctx, backend.Errorf(backend.UnknownOutcome, r.Entry.Key,
+				"the lock was acquired, but its former holder may still be able to write; lock it again: %v", err))
+		}
+	}
+	return nil
+}
+
 func readsOnly(ops []backend.TxnOp) bool {
 	return !slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return verbs[op.Verb].Writes() })
 }

@@ -53,10 +53,14 @@ func (s *Service) admitAndRun(ctx context.Context, ops []backend.TxnOp) (*backen
 	}
 	defer pass.Leave()
 	res, err := s.runOrForward(ctx, pass, ops)
-	if err == nil && acquiresLock(ops) {
-		s.beginTakeover()
+	if err != nil || !acquiresLock(ops) {
+		return res, err
 	}
-	return res, err
+	s.beginTakeover()
+	if err := s.supersede(ctx, ops, res); err != nil {
+		return nil, err
+	}
+	return res, nil
 }
 
 // runOrForward runs an admitted transaction at the node that should coordinate it.

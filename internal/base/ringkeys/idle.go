@@ -9,9 +9,11 @@ const (
 	FirstIdleToken = 1
 )
 
+// IsHostLock reports whether a lock is HostLock, in any folder.
+func IsHostLock(lock string) bool { return lock == HostLock || strings.HasSuffix(lock, "/"+HostLock) }
+
 // IsIdleFence reports whether a fence is one with which a server writes while nobody holds its lock, as during an
 // initialization. Such a fence is valid until a holder raises a higher one. inForce is the lock's raised token, or 0.
 func IsIdleFence(lock string, token, inForce uint64) bool {
-	isHostLock := lock == HostLock || strings.HasSuffix(lock, "/"+HostLock)
-	return isHostLock && (token == FirstIdleToken || inForce != 0 && token > inForce)
+	return IsHostLock(lock) && (token == FirstIdleToken || inForce != 0 && token > inForce)
 }
