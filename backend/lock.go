@@ -17,10 +17,10 @@ type Locker interface {
 	// Lock waits until the key is free, stores the value and makes the session the holder. At most one
 	// session holds a key at a time. The order in which waiters acquire it is unspecified.
 	//
-	// Lock fails with SessionInvalid if the session ends while it waits. If ctx ends, Lock fails with Conflict if
-	// the lock was busy at the last attempt. It fails with NoQuorum or Canceled if no attempt was answered or the session
-	// could not be renewed, and with UnknownOutcome if the caller's session may have acquired the key anyway. The lock
-	// outlives ctx.
+	// Lock fails with SessionInvalid if the session ends while it waits. At the deadline of ctx, Lock fails with Conflict
+	// if the lock was busy at the last attempt, and with NoQuorum if no attempt was answered or the session could not be
+	// renewed. If ctx is canceled, it fails with Canceled. In all these cases, the code is UnknownOutcome instead if the
+	// caller's session may have acquired the key anyway. The lock outlives ctx.
 	Lock(ctx context.Context, opts LockOptions) (Lock, error)
 }
 

@@ -141,7 +141,7 @@ var lockCases = []testCase{
 		taken := c.lockAsync(ctx, "k", backend.LockOptions{Own: backend.SessionOptions{Name: c.prefix}})
 		c.requireWaiting(taken)
 		cancel()
-		c.requireGaveUp(taken)
+		c.fails(c.requireGaveUp(taken), backend.Canceled, "")
 		short, cancel := context.WithTimeout(c.ctx, pollInterval)
 		defer cancel()
 		c.requireGaveUp(c.lockAsync(short, "k", backend.LockOptions{Own: backend.SessionOptions{Name: c.prefix}}))
@@ -170,13 +170,12 @@ var lockCases = []testCase{
 		opts.Value = []byte("second")
 		_, err = trier.TryLock(c.ctx, opts)
 		c.fails(err, backend.Conflict, opts.Key)
-		c.eventually("a Lock call that has seen the holder ends with Conflict", func() bool {
-			ctx, cancel := context.WithCancel(c.ctx)
+		patience := pollInterval
+		c.eventually("a Lock call that has seen the holder ends with Conflict at its deadline", func() bool {
+			patience = min(2*patience, time.Second)
+			ctx, cancel := context.WithTimeout(c.ctx, patience)
 			defer cancel()
-			taken := c.lockAsync(ctx, "k", opts)
-			c.requireWaiting(taken)
-			cancel()
-			return backend.CodeOf(c.requireGaveUp(taken)) == backend.Conflict
+			return backend.CodeOf(c.requireGaveUp(c.lockAsync(ctx, "k", opts))) == backend.Conflict
 		})
 		require.Equal(c, "first", string(c.get("k").Value))
 		c.unlock(first)

@@ -35,6 +35,9 @@ func (s *Store) Lock(ctx context.Context, opts backend.LockOptions) (backend.Loc
 		}
 		if w == nil || ctx.Err() != nil {
 			s.abandon(l)
+			if w != nil && ctx.Err() == context.Canceled {
+				err = backend.Errorf(backend.Canceled, opts.Key, "the caller gave up, and the lock was not acquired")
+			}
 			return nil, backend.WithContextError(ctx, err)
 		}
 	}

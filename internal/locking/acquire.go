@@ -168,7 +168,7 @@ func (w *waiter) gaveUpError(ctx context.Context, indeterminate bool, last error
 	w.k.mu.Lock()
 	storeAnswers := w.s.renewErr == nil && !w.k.closed && !(w.own && w.s.renewalIsLate(w.k.clock.Now()))
 	w.k.mu.Unlock()
-	if w.busy && storeAnswers && !indeterminate {
+	if w.busy && storeAnswers && !indeterminate && ctx.Err() != context.Canceled {
 		return backend.WithContextError(ctx, errBusy(w.key))
 	}
 	return w.k.notAcquiredError(ctx, w.key, indeterminate, last)

@@ -115,7 +115,7 @@ func TestContextEndsWhileWaiting(t *testing.T) {
 				cancel()
 				for _, w := range waiting {
 					err := (<-w).err
-					require.ErrorIs(t, err, backend.ErrConflict)
+					require.ErrorIs(t, err, backend.ErrCanceled)
 					require.ErrorIs(t, err, context.Canceled)
 				}
 				f.elapse(5 * maxBackoff)
