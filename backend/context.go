@@ -38,7 +38,7 @@ func WithContextError(ctx context.Context, err error) error {
 	e, ok := err.(*Error)
 	switch {
 	case ok && e.Code == NoQuorum && why == context.Canceled:
-		return &Error{Code: Canceled, Key: e.Key, Message: "the caller gave up, and nothing was changed", Cause: why}
+		return errCanceled(e.Key)
 	case why == nil || errors.Is(err, why):
 		return err
 	case !ok:
@@ -49,6 +49,19 @@ func WithContextError(ctx context.Context, err error) error {
 		ended.Cause = errors.Join(e.Cause, why)
 	}
 	return &ended
+}
+
+func errCanceled(key string) error {
+	return &Error{Code: Canceled, Key: key, Message: "the caller gave up, and nothing was changed", Cause: context.Canceled}
+}
+
+// gaveUpError returns the error of a helper whose context has ended. last is the reason why it has not succeeded yet, which
+// has had no effect. That is of no interest to a caller that has canceled.
+func gaveUpError(ctx context.Context, key string, last error) error {
+	if ctx.Err() == context.Canceled {
+		return errCanceled(key)
+	}
+	return WithContextError(ctx, last)
 }
 
 // ForPeer returns e as a server sends it to another process, where Canceled becomes NoQuorum. The context that has

@@ -169,7 +169,7 @@ func (m *modifier) propose(ctx context.Context, t *ticket, value []byte, opts Pu
 	lasting, cancel := grace.Extend(ctx, grace.Write)
 	defer cancel()
 	if lasting.Err() != nil {
-		return verdict{final, m.endedError(ctx)}
+		return verdict{final, m.overdueError(ctx)}
 	}
 	t.proposal <- proposal{ctx: lasting, value: bytes.Clone(value), opts: opts}
 	select {
@@ -184,9 +184,17 @@ func (m *modifier) propose(ctx context.Context, t *ticket, value []byte, opts Pu
 // endedError is the result of a call whose context has ended while none of its writes was in flight.
 func (m *modifier) endedError(ctx context.Context) error {
 	if m.setback != nil {
-		return WithContextError(ctx, m.setback)
+		return gaveUpError(ctx, m.key, m.setback)
 	}
 	return errOutwaited(ctx, m.key)
+}
+
+// overdueError is the result of a call whose context has ended while its own function ran.
+func (m *modifier) overdueError(ctx context.Context) error {
+	if m.setback != nil {
+		return m.endedError(ctx)
+	}
+	return Errorf(Canceled, m.key, "the context ended before the function returned, so nothing was changed: %w", ctx.Err())
 }
 
 // optionsToReplace completes opts for a write that replaces the entry old, which may be nil.

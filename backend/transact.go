@@ -2,13 +2,15 @@ package backend
 
 import (
 	"context"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/grace"
 )
 
 // Transact calls do with a transaction, and commits that if do returns nil. If another writer comes first, or the store
 // is unavailable, Transact backs off and calls do again with a new transaction, until ctx ends. do should therefore have
-// no effects outside the transaction. It must leave Commit and Rollback to Transact.
+// no effects outside the transaction. It must leave Commit and Rollback to Transact. Concurrent calls with the same store
+// take turns if they change the same keys.
 //
 // If do returns an error, panics, or ignores a write that has failed, nothing is written. The reads of a transaction can
 // contradict each other until it commits, so Transact first checks that they were all true at one instant. Only then
@@ -18,20 +20,28 @@ import (
 // UnknownOutcome. After any other error, nothing has changed. A commit that has begun may take up to a second longer than
 // ctx, so that a cancellation does not leave its outcome unknown.
 func Transact(ctx context.Context, store Transactional, opts TxOptions, do func(tx Tx) error) error {
-	r := newRetrier()
+	c := &contender{store: store}
+	defer c.end()
+	var setback error
 	for {
-		again, err := transactOnce(ctx, store, opts, do)
+		c.began = time.Now()
+		again, err := transactOnce(ctx, c, opts, do)
 		if !again {
 			return err
 		}
-		if !r.pause(ctx) {
-			return WithContextError(ctx, err)
+		// An attempt that the deadline has cut short says less than a conflict before it.
+		if contextError(ctx) == nil || CodeOf(setback) != TxnConflict {
+			setback = err
+		}
+		if !c.pause(ctx, err) {
+			return gaveUpError(ctx, "", setback)
 		}
 	}
 }
 
 // transactOnce makes one attempt, and reports whether another is called for.
-func transactOnce(ctx context.Context, store Transactional, opts TxOptions, do func(Tx) error) (again bool, err error) {
+func transactOnce(ctx context.Context, c *contender, opts TxOptions, do func(Tx) error) (again bool, err error) {
+	store := c.store
 	inner, err := store.Begin(ctx, opts)
 	if err != nil {
 		return isTemporary(err), err
@@ -60,6 +70,9 @@ func transactOnce(ctx context.Context, store Transactional, opts TxOptions, do f
 			return false, refusal
 		}
 		return isTemporary(err), err
+	}
+	if !c.mayCommit(tx.changedKeys()) {
+		return true, Errorf(TxnConflict, "", "other transactions on the same keys came first; try again")
 	}
 	err = tx.commit(ctx)
 	return isTemporary(err), WithContextError(ctx, err)

@@ -19,6 +19,8 @@ type recordedTx struct {
 	// mu is held throughout each call, so that a read is recorded with exactly the writes that it has seen.
 	mu      sync.Mutex
 	written map[string]bool
+	// got lists the keys of Get in a transaction that can write.
+	got []string
 	// readCount counts all reads. reads stays empty in a read-only transaction, which may read without limit.
 	readCount int
 	reads     []readCheck
@@ -44,6 +46,9 @@ func (t *recordedTx) Get(ctx context.Context, key string) (*Entry, error) {
 	}
 	if !t.written[key] {
 		t.noteRead(checkOfGet(key, e))
+		if !t.readOnly {
+			t.got = append(t.got, key)
+		}
 	}
 	return e, nil
 }
@@ -125,6 +130,13 @@ func (t *recordedTx) refusal(result error) error {
 		return result
 	}
 	return t.objection
+}
+
+// changedKeys returns the keys that the transaction has read and then written.
+func (t *recordedTx) changedKeys() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(t.got), func(key string) bool { return !t.written[key] })
 }
 
 // commit commits the transaction, unless one of its calls has failed.
