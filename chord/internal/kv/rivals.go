@@ -10,14 +10,16 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/turns"
 )
 
 // Transactions without conditions on the keys that they write cannot fail on each other, so they take turns instead
-// of competing. Those of one member queue by key. A member that keeps losing votes on a key forwards its transactions
-// to the arbiter, the one member at which all rivals meet. None of this is needed for safety.
+// of competing. Those of one member share votes, or else queue by key. A member that meets a rival on a key forwards its
+// transactions to the arbiter, the one member at which all rivals meet. None of this is needed for safety.
 
 const (
 	// arbiterKey selects the arbiter, which is its first healthy owner. A transaction can have several contended keys,
@@ -27,6 +29,10 @@ const (
 	contendedFor = 2 * time.Second
 	// turnLease is how long a transaction keeps its turn. One that needs longer probably waits for another of its keys.
 	turnLease = time.Second
+	// minShared bounds the queue of transactions without turns: all that a member admits fit into a few votes.
+	minShared = 16
+	// sharedTries is how often the arbiter lets a transaction be outvoted. Its intents would stop all others on its keys.
+	sharedTries = 8
 )
 
 // blindWrites returns the keys that a transaction writes, or nil if it has any condition other than a lock.
@@ -50,108 +56,126 @@ func (s *Service) runAtMember(ctx context.Context, pass *admission.Pass, ops []b
 		return s.run(ctx, s.replica.Registers(ctx), ops)
 	}
 	if fromRival {
-		return s.runInTurn(ctx, pass, ops, keys, false)
+		return s.runInTurn(ctx, pass, ops, keys)
 	}
 	self := s.core.ID.Node()
 	arbiter := append(s.healthyOwners(arbiterKey), self)[0]
 	if arbiter == self {
 		s.contention.observe(s.core.Uptime(), self, keys)
-		return s.runInTurn(ctx, pass, ops, keys, false)
+		return s.runInTurn(ctx, pass, ops, keys)
 	}
 	if !s.contention.any(s.core.Uptime(), keys) {
-		if res, err := s.runInTurn(ctx, pass, ops, keys, true); !errors.Is(err, errContended) {
+		if res, err := s.runOrYield(ctx, pass, ops, keys); !errors.Is(err, errContended) {
 			return res, err
 		}
 	}
 	if res, err := s.forward(ctx, arbiter, &TxnRequest{Ops: ops, Rival: self}); err != errNotForwarded {
 		return res, err
 	}
-	return s.runInTurn(ctx, pass, ops, keys, false)
+	return s.runInTurn(ctx, pass, ops, keys)
 }
 
-// errContended ends a transaction that has had no effect, and should go to the arbiter.
+// sharesVotes reports whether a transaction would wait in the queue of the member's votes, and at least minShared like it
+// fit into one. It then needs no turn. A member that does not own every key fetches cells, which go stale in that queue.
+func (s *Service) sharesVotes(r replica.Registers, ops []backend.TxnOp) bool {
+	size := 0
+	for i := range ops {
+		size += len(ops[i].Key) + len(ops[i].Value)
+	}
+	isSmall := len(ops) <= register.MaxBatchKeys/minShared && size <= register.MaxBatchData/minShared
+	return isSmall && r.CanVote() && s.core.State().Placement.Configuration().New.FullyReplicated()
+}
+
+// errContended ends a transaction that has lost a vote, and has had no effect.
 var errContended = errors.New("other members are writing the same keys")
 
-// yielding is the registers of a transaction that would rather be forwarded than use intents.
-type yielding struct{ replica.Registers }
+// yielding is the registers of a transaction that does not use intents against rivals.
+type yielding struct {
+	replica.Registers
+	// atOnce ends the transaction after one vote, instead of reading its keys for a second.
+	atOnce bool
+}
 
 // Outvoted implements txn.Yielder.
-func (yielding) Outvoted() error { return errContended }
+func (y yielding) Outvoted(last bool) error {
+	if last || y.atOnce {
+		return errContended
+	}
+	return nil
+}
 
-// runInTurn runs a transaction after those that are queued for its keys. If it may yield, it can fail with errContended.
-func (s *Service) runInTurn(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp, keys []string, mayYield bool) (*backend.TxnResult, error) {
-	end, ok := s.turns.await(ctx, keys, pass.IgnoreLatency)
-	if !ok {
-		return nil, backend.WithContextError(ctx, overloaded("overloaded: too many transactions are queued for the same keys, and this one was not started; try again"))
-	}
-	defer end()
-	defer time.AfterFunc(s.core.ExtendForSyncs(turnLease, 2), end).Stop()
+// runOrYield runs a transaction after those that are queued for its keys. It fails with errContended as soon as it meets
+// another member's, and the transaction should then go to the arbiter.
+func (s *Service) runOrYield(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp, keys []string) (*backend.TxnResult, error) {
 	r := s.replica.Registers(ctx)
-	if !mayYield {
-		return s.run(ctx, r, ops)
+	r.Impatient = true
+	if !s.sharesVotes(r, ops) {
+		turn := s.turns.Join(keys)
+		defer turn.End()
+		if err := s.await(ctx, pass, turn); err != nil {
+			return nil, err
+		}
+		if s.contention.any(s.core.Uptime(), keys) {
+			return nil, errContended
+		}
 	}
-	if s.contention.any(s.core.Uptime(), keys) {
-		return nil, errContended
-	}
-	res, err := s.run(ctx, yielding{r}, ops)
+	res, err := s.run(ctx, yielding{r, true}, ops)
 	if errors.Is(err, errContended) {
 		s.contention.mark(s.core.Uptime(), keys)
 	}
 	return res, err
 }
 
-// turns queues transactions by key. Each joins the queues of all its keys at once, so there are no deadlocks.
-type turns struct {
-	mu sync.Mutex
-	// last holds a channel for each key, which is closed when the last turn in its queue has ended.
-	last map[string]chan struct{}
+// runInTurn runs a transaction after those that are queued for its keys.
+func (s *Service) runInTurn(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp, keys []string) (*backend.TxnResult, error) {
+	r := s.replica.Registers(ctx)
+	for tries := 0; tries < sharedTries && s.sharesVotes(r, ops); tries++ {
+		if res, err := s.runShared(ctx, pass, r, ops, keys); !errors.Is(err, errContended) {
+			return res, err
+		}
+	}
+	turn := s.turns.Join(keys)
+	defer turn.End()
+	if err := s.await(ctx, pass, turn); err != nil {
+		return nil, err
+	}
+	return s.run(ctx, r, ops)
 }
 
-// await waits for a turn, for half of the time that ctx has left. It calls onQueued unless the keys are free. end
-// may be called more than once.
-func (t *turns) await(ctx context.Context, keys []string, onQueued func()) (end func(), ok bool) {
-	own := make(chan struct{})
-	var before []chan struct{}
-	t.mu.Lock()
-	for _, key := range keys {
-		if last := t.last[key]; last != nil && last != own {
-			before = append(before, last)
-		}
-		t.last[key] = own
+// runShared runs a transaction that shares votes, and uses no intents. After a lost vote it may have to read its keys. Such a
+// read interrupts the votes, which would make more of them read. So only the first in line does, and the others wait for it.
+func (s *Service) runShared(ctx context.Context, pass *admission.Pass, r replica.Registers, ops []backend.TxnOp, keys []string) (*backend.TxnResult, error) {
+	res, err := s.run(ctx, yielding{r, true}, ops)
+	if !errors.Is(err, errContended) {
+		return res, err
 	}
-	t.mu.Unlock()
-	end = sync.OnceFunc(func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		for _, key := range keys {
-			if t.last[key] == own {
-				delete(t.last, key)
-			}
-		}
-		close(own)
-	})
-	if len(before) > 0 {
-		onQueued()
+	turn := s.turns.Join(keys)
+	defer turn.End()
+	isFirst := !turn.Queued()
+	if err := s.await(ctx, pass, turn); err != nil {
+		return nil, err
 	}
-	if left := core.TimeLeft(ctx); left > 0 && len(before) > 0 {
+	if !isFirst {
+		return nil, errContended
+	}
+	return s.run(ctx, yielding{r, false}, ops)
+}
+
+// await waits for a transaction's turn, for half of the time that ctx has left.
+func (s *Service) await(ctx context.Context, pass *admission.Pass, turn *turns.Turn) error {
+	waiting := ctx
+	if turn.Queued() {
+		pass.IgnoreLatency()
+	}
+	if left := core.TimeLeft(ctx); left > 0 && turn.Queued() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, left/2)
+		waiting, cancel = context.WithTimeout(ctx, left/2)
 		defer cancel()
 	}
-	for _, earlier := range before {
-		select {
-		case <-earlier:
-		case <-ctx.Done():
-			go func(end func()) { // those behind it still wait for those before it
-				for _, earlier := range before {
-					<-earlier
-				}
-				end()
-			}(end)
-			return nil, false
-		}
+	if !turn.Wait(waiting, s.core.ExtendForSyncs(turnLease, 2)) {
+		return backend.WithContextError(ctx, overloaded("overloaded: too many transactions are queued for the same keys, and this one was not started; try again"))
 	}
-	return end, true
+	return nil
 }
 
 // contention remembers which keys several members have written recently. It forgets a key when another takes its slot.

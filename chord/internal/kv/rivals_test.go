@@ -27,7 +27,10 @@ func testQueueForHotKeys(t *testing.T) {
 	var wg sync.WaitGroup
 	for range writers {
 		wg.Go(func() {
-			ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: "a"}, {Verb: backend.VerbSet, Key: "b"}}
+			var ops []backend.TxnOp
+			for i := range 9 { // too many to share a vote
+				ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: fmt.Sprint(i)})
+			}
 			for range 4 {
 				_, err := n.kv.Txn(ringtest.Within(t, timeout), ops)
 				if err == nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/turns"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -80,14 +81,14 @@ type Service struct {
 	forwarded atomic.Int32
 	// shunned has a key for each ring.Node that has recently left a forwarded transaction unanswered.
 	shunned    sync.Map
-	turns      turns
+	turns      turns.Queue
 	contention contention
 	allowance  allowance
 }
 
 // New returns the service of a node whose store, if it has one, is open.
 func New(c *core.Core, replica Replica, list Lister, fencing Fencer, repair Repairer, opts Options) *Service {
-	s := &Service{core: c, replica: replica, list: list, fencing: fencing, repair: repair, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
+	s := &Service{core: c, replica: replica, list: list, fencing: fencing, repair: repair, opts: opts}
 	s.allowance.locks = rate.NewLimiter(allowanceRate, allowanceBytes)
 	s.allowance.writes = rate.NewLimiter(allowanceRate, allowanceBytes)
 	if c.Store != nil {

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,7 @@ type voteDriver struct {
 
 	// Only the goroutine uses the remaining fields.
 	member   *vote.Member
+	requests []*vote.Request // among the current inputs; they can share a vote
 	epoch    uint64
 	locked   []*Driver
 	outboxes []*outbox // one for each locked driver
@@ -117,6 +119,8 @@ func (d *voteDriver) run() {
 		for _, input := range inputs {
 			input()
 		}
+		d.member.Commit(d.requests...)
+		d.requests = nil
 		d.member.Tick()
 		if d.member.Awaited() && barrier.Holds(barrier.HurryVotes) {
 			d.replica.core.Store.Hurry()
@@ -133,6 +137,7 @@ func (d *voteDriver) run() {
 		d.mu.Unlock()
 		select {
 		case <-d.wake:
+			runtime.Gosched() // Callers that were answered together call again together, and can share a vote.
 		case <-timer.C:
 			due = 0
 		case <-d.replica.core.Context().Done():

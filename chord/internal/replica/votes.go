@@ -80,10 +80,9 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 		after   []register.Value
 	}
 	results := make(chan result, 1)
-	req := &vote.Request{Batch: b, Term: core.TermOf(r.Ctx).Number(), Done: func(outcome register.Outcome, after []register.Value) {
-		results <- result{outcome, after}
-	}}
-	d.post(func() { d.member.Commit(req) })
+	req := &vote.Request{Batch: b, Term: core.TermOf(r.Ctx).Number(), Impatient: r.Impatient}
+	req.Done = func(outcome register.Outcome, after []register.Value) { results <- result{outcome, after} }
+	d.post(func() { d.requests = append(d.requests, req) })
 	res, cause := await(r.Ctx, c, results)
 	if cause != nil {
 		d.post(func() { d.member.Cancel(req) })

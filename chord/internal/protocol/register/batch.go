@@ -41,10 +41,9 @@ type Access struct {
 
 // Valid reports whether the batch is well formed and within the limits.
 func (b *Batch) Valid() bool {
-	size, writes := 0, false
+	writes := false
 	for i := range b.Accesses {
 		a := &b.Accesses[i]
-		size += len(a.Key)
 		if a.Key == "" || i > 0 && a.Key <= b.Accesses[i-1].Key {
 			return false
 		}
@@ -53,61 +52,122 @@ func (b *Batch) Valid() bool {
 			if a.Change.Guard || !c.encodable() {
 				return false
 			}
-			size, writes = size+c.size(), true
+			writes = true
 		}
 	}
 	for i, id := range b.Sessions {
-		size += len(id)
 		if i > 0 && id <= b.Sessions[i-1] || slices.ContainsFunc(b.Accesses, func(a Access) bool { return a.Key == SessionKey(id) }) {
 			return false
 		}
 	}
+	return writes && b.Size() <= MaxBatchData && len(b.Accesses)+len(b.Sessions) <= MaxBatchKeys && len(b.Fences) <= MaxTags
+}
+
+// Size returns the bytes that count against MaxBatchData.
+func (b *Batch) Size() (size int) {
+	for i := range b.Accesses {
+		a := &b.Accesses[i]
+		if size += len(a.Key); a.Change != nil {
+			c := a.write("")
+			size += c.size()
+		}
+	}
+	for _, id := range b.Sessions {
+		size += len(id)
+	}
 	for _, f := range b.Fences {
 		size += len(f.Key)
 	}
-	return writes && size <= MaxBatchData && len(b.Accesses)+len(b.Sessions) <= MaxBatchKeys && len(b.Fences) <= MaxTags
+	return size
 }
 
-// Apply runs the batch on cur, which holds the value of each accessed key, and records the writes as w. It
-// returns the new value of each key, or nil for a key that stays as it is. At least one key gets a new
-// value, which may be invisible to hosts. The caller checks the sessions and the fences.
+// Check returns Done if the batch can run on the value of each accessed key, which cur returns. The caller checks
+// the sessions and the fences.
 //
 // The outcome is Refused if a key has changed since it was read, and Held if a key has an intent or a
 // holder that is not among the sessions.
-func (b *Batch) Apply(cur []Value, w Past) ([]*Value, Outcome) {
+func (b *Batch) Check(cur func(i int) *Value) Outcome {
 	for i := range b.Accesses {
-		a, v := &b.Accesses[i], &cur[i]
+		a, v := &b.Accesses[i], cur(i)
 		if v.Intent != nil || v.Holder() != "" && !slices.Contains(b.Sessions, v.Holder()) {
-			return nil, Held
+			return Held
 		}
 		if collected := !a.Live && !v.Live && v.Stamp() == 0; a.Read && a.Stamp != v.Stamp() && !collected {
-			return nil, Refused
+			return Refused
 		}
 		if !a.Write.IsZero() && a.Write != v.Write() {
-			return nil, Refused
+			return Refused
 		}
 	}
-	next, values := make([]*Value, len(cur)), make([]Value, len(cur))
-	store := func(i int, v Value) {
-		v.trim(w.Write.Time)
-		values[i] = v.tagged(nil, &Cell{Value: cur[i]})
-		next[i] = &values[i]
+	return Done
+}
+
+// Apply is Check and ApplyInOrder for one batch.
+func (b *Batch) Apply(cur []Value, w Past) ([]*Value, Outcome) {
+	if outcome := b.Check(func(i int) *Value { return &cur[i] }); outcome != Done {
+		return nil, outcome
 	}
-	wrote := false
-	for i := range b.Accesses {
-		if a := &b.Accesses[i]; a.Change != nil {
-			c := a.write(cur[i].Holder())
-			if v, changed, _ := c.Apply(cur[i], w); changed {
-				store(i, v)
-				wrote = true
+	places := make([]int, len(cur))
+	for i := range places {
+		places[i] = i
+	}
+	next, _ := ApplyInOrder([]*Batch{b}, [][]int{places}, cur, w)
+	return next, Done
+}
+
+// ApplyInOrder runs batches on cur, one after another, and records their writes as w. Access i of batch j uses
+// cur[places[j][i]]. Each batch must have passed Check, and none may read a key that an earlier one writes.
+//
+// next has the new value of each key, or nil for a key that stays as it is. At least one key gets a new value, which
+// may be invisible to hosts. after has the Head of each accessed key after each batch.
+//
+// A write that n later ones replace gets the stamp that is n ticks before w, so that each has an index of its own.
+// The caller must have reserved those stamps. Nobody can read such a value, so the lineage omits it.
+func ApplyInOrder(batches []*Batch, places [][]int, cur []Value, w Past) (next []*Value, after [][]Value) {
+	later, first := make([]uint64, len(cur)), -1
+	for j, b := range batches {
+		for i := range b.Accesses {
+			if p := places[j][i]; b.Accesses[i].Change != nil {
+				if later[p]++; first < 0 {
+					first = p
+				}
 			}
 		}
 	}
-	if !wrote { // the batch deletes only missing keys, but a vote is identified by a cell that it writes
-		i := slices.IndexFunc(b.Accesses, func(a Access) bool { return a.Change != nil })
-		store(i, cur[i].hide(w))
+	values, wrote := slices.Clone(cur), false
+	next, after = make([]*Value, len(cur)), make([][]Value, len(batches))
+	for j, b := range batches {
+		after[j] = make([]Value, len(b.Accesses))
+		for i := range b.Accesses {
+			a, p := &b.Accesses[i], places[j][i]
+			if a.Change != nil {
+				later[p]--
+				c, own := a.write(values[p].Holder()), w
+				own.Write.Time -= later[p]
+				if v, changed, _ := c.Apply(values[p], own); changed {
+					values[p], next[p], wrote = v, &values[p], true
+				}
+			}
+			after[j][i] = values[p].Head()
+		}
 	}
-	return next, Done
+	if !wrote { // the batches delete only missing keys, but a vote is identified by a cell that it writes
+		next[first] = &values[first]
+	}
+	for p, v := range next {
+		if v == nil {
+			continue
+		}
+		if v.Write() != w.Write {
+			*v = v.hide(w)
+		}
+		if len(v.Lineage) != len(cur[p].Lineage)+1 {
+			v.Lineage = cur[p].extend(w)
+		}
+		v.trim(w.Write.Time)
+		*v = v.tagged(nil, &Cell{Value: cur[p]})
+	}
+	return next, after
 }
 
 // write returns the access as an unconditional Put or Delete of a key with the given live holder.

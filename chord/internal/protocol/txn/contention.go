@@ -55,15 +55,15 @@ func markContended(err error, lost, last time.Duration) error {
 
 // Yielder is an optional interface of Registers, for a caller that has a better answer to rivals than intents.
 type Yielder interface {
-	// Outvoted is called when a one-shot transaction has lost its last vote, and has had no effect. If it returns an
-	// error, Run returns that error instead of using intents.
-	Outvoted() error
+	// Outvoted is called whenever a one-shot transaction has lost a vote, and has had no effect. last is set if it would
+	// now use intents. If Outvoted returns an error, Run returns that error.
+	Outvoted(last bool) error
 }
 
-// yield returns the error with which a transaction ends after a last vote with the given outcome, or nil.
-func yield(r Registers, outcome register.Outcome) error {
+// yield returns the error with which a transaction ends after a vote with the given outcome, or nil.
+func yield(r Registers, outcome register.Outcome, last bool) error {
 	if y, ok := r.(Yielder); ok && outcome == register.Held {
-		return y.Outvoted()
+		return y.Outvoted(last)
 	}
 	return nil
 }

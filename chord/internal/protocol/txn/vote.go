@@ -112,8 +112,9 @@ func (c *Coordinator) runOnPeeks(r Registers, v *fetchingVoter, ops []Op) ([]Res
 		}
 		refused = nil
 		votes++
-		if !worthAnotherVote(outcome, votes) {
-			return nil, needsIntents, yield(r, outcome)
+		last := !worthAnotherVote(outcome, votes)
+		if err := yield(r, outcome, last); err != nil || last {
+			return nil, needsIntents, err
 		}
 		if holders, err = o.tx.refresh(r, b); err != nil && KindOf(err) != Conflict {
 			return nil, needsIntents, err

@@ -90,7 +90,7 @@ func (m *Member) Suspend(epoch uint64, done func(ok bool)) (resume func()) {
 	return func() {
 		m.draining = slices.DeleteFunc(m.draining, func(other *suspension) bool { return other == s })
 		if m.suspensions--; m.suspensions == 0 {
-			m.wake(resumption)
+			m.wake()
 		}
 	}
 }

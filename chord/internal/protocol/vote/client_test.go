@@ -32,6 +32,7 @@ type operation struct {
 	kind          string
 	reads, writes values
 	request       *Request
+	after         []register.Value
 	// outcome is zero until the call has returned.
 	outcome     register.Outcome
 	call, reply int64
@@ -101,10 +102,34 @@ func (h *history) check() error {
 			ops = append(ops, porcupine.Operation{Input: o, Call: o.call, Return: math.MaxInt64})
 		}
 	}
-	if porcupine.CheckOperations(serial, ops) {
+	if porcupine.CheckOperations(serial, ops) && h.hasDistinctIndexes() {
 		return nil
 	}
 	return fmt.Errorf("%w:%s", errAnomaly, h)
+}
+
+// hasDistinctIndexes reports whether no two transactions were told the same index for their values of a key. A
+// compare-and-set could not tell those apart.
+func (h *history) hasDistinctIndexes() bool {
+	type version struct {
+		key   string
+		index uint64
+	}
+	seen := map[version]bool{}
+	for _, o := range h.operations {
+		for i := range o.after {
+			a := &o.request.Batch.Accesses[i]
+			if a.Change == nil || a.Change.Remove {
+				continue
+			}
+			v := version{a.Key, o.after[i].Index()}
+			if seen[v] {
+				return false
+			}
+			seen[v] = true
+		}
+	}
+	return true
 }
 
 func (h *history) String() string {
@@ -132,7 +157,7 @@ func (w *world) verdict() error {
 		return fmt.Errorf("a call never returns:%s", &w.history)
 	}
 	for _, n := range w.members() {
-		if n.Open() > 0 || len(n.storedVotes) > 0 || n.bytes != 0 || len(n.waiting) > 0 || n.waiters != 0 || len(n.cleanups) > 0 {
+		if n.Open() > 0 || len(n.storedVotes) > 0 || n.bytes != 0 || len(n.waiting) > 0 || len(n.wanted) > 0 || len(n.cleanups) > 0 {
 			return fmt.Errorf("%s is never done with its votes:%s", n.name, &w.history)
 		}
 	}
@@ -258,8 +283,9 @@ func fenced(o *operation, b *register.Batch) {
 // commit starts a transaction. Unless it has to wait, the node has voted and sent the bundle on return.
 func (n *node) commit(steps ...step) *operation {
 	o := n.w.begin(n, "commit")
-	o.request = &Request{Batch: &register.Batch{}, Done: func(outcome register.Outcome, _ []register.Value) {
+	o.request = &Request{Batch: &register.Batch{}, Done: func(outcome register.Outcome, after []register.Value) {
 		require.Zero(n.w.t, o.outcome, "a second outcome")
+		o.after = after
 		n.w.end(o, outcome)
 	}}
 	for _, s := range steps {

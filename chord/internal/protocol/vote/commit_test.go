@@ -179,7 +179,7 @@ func TestRequestsForOneKeyTakeTurns(t *testing.T) {
 	w.exchange(w.A, w.B, w.C)
 	require.Equal(t, register.Refused, stale.outcome)
 	require.Equal(t, register.NoQuorum, canceled.outcome)
-	require.Equal(t, Stats{Unanimous: 3}, w.A.Stats())
+	require.Equal(t, Stats{Unanimous: 3, Shared: 2}, w.A.Stats())
 	requireStored(t, k, "3", w.A, w.B, w.C)
 	require.NoError(t, w.verdict())
 }

@@ -16,9 +16,9 @@ const minGrace = 10 * time.Millisecond
 
 // tally is the coordinator's state of a vote.
 type tally struct {
-	request *Request
-	whole   *Bundle // with the claims of all members
-	after   []register.Value
+	requests []*Request
+	after    [][]register.Value // for each request
+	whole    *Bundle            // with the claims of all members
 	// refused includes the members that were never sent the bundle.
 	voted, refused []ring.Node
 	// graceEnd is when the coordinator stops waiting for the remaining members. It is 0 until a majority has
@@ -180,17 +180,31 @@ func (m *Member) repair(v *vote, members ...ring.Node) {
 	}
 }
 
-// answer reports the outcome of a vote to its caller.
+// answer reports the outcome of a vote to its callers.
 func (m *Member) answer(v *vote, committed bool) {
-	switch t := v.tally; {
+	t, n := v.tally, uint64(len(v.tally.requests))
+	if committed && n > 1 {
+		m.stats.Shared += n
+	}
+	switch {
 	case !committed:
-		m.stats.Aborted++
-		t.request.end(register.Held, nil)
+		m.stats.Aborted += n
+		t.end(register.Held)
 	case len(t.voted) == len(v.Members):
-		m.stats.Unanimous++
-		t.request.end(register.Done, t.after)
+		m.stats.Unanimous += n
+		t.end(register.Done)
 	default:
-		m.stats.ByStatus++
-		t.request.end(register.Done, t.after)
+		m.stats.ByStatus += n
+		t.end(register.Done)
+	}
+}
+
+func (t *tally) end(outcome register.Outcome) {
+	for i, r := range t.requests {
+		var after []register.Value
+		if outcome == register.Done {
+			after = t.after[i]
+		}
+		r.end(outcome, after)
 	}
 }

@@ -31,6 +31,16 @@
 // A transaction commits only if a majority held its votes at one instant. Every quorum then meets a hold, so
 // the bases were current, and that instant is the transaction's place in the serial order.
 //
+// # Sharing a vote
+//
+// Requests that meet an open vote wait in one queue, and reserve their keys against later ones (queue.go). When that
+// vote closes, they form a party with one bundle (party.go). Each is checked alone against the bases, and fails alone.
+// One that has read a key which an earlier one writes waits for the next vote. All conditions thus concern the bases,
+// and the requests take effect in their order at the vote's instant.
+//
+// The last write of a key gets the ballot as its index. One that n later writes replace gets the ballot minus n, or its
+// caller's compare-and-set would succeed. The other members see an ordinary bundle. Votes with a scope are not shared.
+//
 // # Settling
 //
 // A member whose vote stays open asks the others. Each has voted, has applied the bundle, or has not and

@@ -1,20 +1,21 @@
 package vote
 
 import (
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
-// This file turns a caller's batch into a bundle, once no vote of this member is in its way.
+// This file turns the batches of callers into bundles, once no vote of this member is in their way.
 
 // Request is a caller's transaction.
 type Request struct {
 	Batch *register.Batch
 	// Term is the term in which the batch may take effect; see register.Shard.SubmitIn.
 	Term uint64
+	// Impatient makes the request end with Held instead of waiting for a vote of another coordinator.
+	Impatient bool
 	// Done receives the outcome, once. It must not call the Member.
 	//
 	//	Done      The batch committed. after holds the Head of each accessed key.
@@ -28,6 +29,7 @@ type Request struct {
 
 	claims   []register.Claim
 	keys     []string
+	number   uint64        // in the order of arrival
 	deadline time.Duration // of waiting for other votes
 	sent     bool
 	ended    bool
@@ -40,9 +42,18 @@ func (r *Request) end(outcome register.Outcome, after []register.Value) {
 	}
 }
 
-// Commit starts a transaction. It validates the batch, because a member could not restart with a stored vote
-// that it cannot decode.
-func (m *Member) Commit(r *Request) {
+// Commit starts transactions, in as few votes as it can.
+func (m *Member) Commit(requests ...*Request) {
+	for _, r := range requests {
+		m.requests++
+		r.number = m.requests
+		r.prepare()
+	}
+	m.start(requests)
+}
+
+// prepare validates the batch, because a member could not restart with a stored vote that it cannot decode.
+func (r *Request) prepare() {
 	b := r.Batch
 	if !b.Valid() {
 		r.end(register.NoQuorum, nil)
@@ -60,7 +71,6 @@ func (m *Member) Commit(r *Request) {
 		r.claims = append(r.claims, register.Claim{Key: register.SessionKey(id), Session: true})
 	}
 	r.keys = (&Bundle{Claims: r.claims}).keys()
-	m.start(r)
 }
 
 // unknownValue marks a claim as a write until its value has been computed.
@@ -75,57 +85,117 @@ func (m *Member) Cancel(r *Request) {
 	}
 }
 
-// maxWaiting limits the requests that wait for this member's votes or for the end of a suspension.
-const maxWaiting = MaxOpen
+// maxCandidateKeys limits the keys of the requests that are considered for one vote.
+const maxCandidateKeys = 4 * register.MaxBatchKeys
 
-// resumption is the key in Member.waiting of the requests that wait for the end of a suspension.
-const resumption = ""
-
-// start sends a request to the members, makes it wait, or ends it.
-func (m *Member) start(r *Request) {
-	switch {
-	case r.ended:
-		return
-	case m.voters == nil || !m.hasCapacity(register.MaxBatchData) || !m.scoped && !m.majorityUsable(m.voters):
-		r.end(register.NoQuorum, nil)
-		return
-	case m.suspensions > 0:
-		m.wait(r, resumption)
-		return
-	}
-	locked := m.env.Lock(append(r.keys, issuerKey))
-	shards := locked[:len(r.keys)]
-	for i, s := range shards {
-		if s.HeldAgainst(&r.claims[i]) {
-			m.env.Unlock(Write{}, nil)
-			m.wait(r, r.keys[i])
+// start sends each request to the members, makes it wait, or ends it.
+func (m *Member) start(requests []*Request) {
+	for {
+		requests = slices.DeleteFunc(requests, func(r *Request) bool { return r.ended })
+		switch {
+		case len(requests) == 0:
+			return
+		case m.voters == nil || !m.hasCapacity(register.MaxBatchData) || !m.scoped && !m.majorityUsable(m.voters):
+			for _, r := range requests {
+				r.end(register.NoQuorum, nil)
+			}
+			return
+		case m.suspensions > 0:
+			for _, r := range requests {
+				m.wait(r)
+			}
 			return
 		}
+		requests = m.startVote(requests)
 	}
-	whole := m.address(r, shards)
-	cells, outcome := m.load(r, whole, shards)
-	if outcome != register.Done {
+}
+
+// startVote starts at most one vote. It returns the requests that did not fit into it.
+func (m *Member) startVote(requests []*Request) (left []*Request) {
+	var keys []string
+	n := 0
+	for ; n < len(requests) && (n == 0 || !m.scoped && len(keys) < maxCandidateKeys); n++ {
+		keys = append(keys, requests[n].keys...)
+	}
+	locked := m.env.Lock(append(keys, issuerKey))
+	p := newParty(len(keys), n > 1)
+	for _, r := range requests[:n] {
+		shards := locked[:len(r.keys)]
+		if locked = locked[len(r.keys):]; m.mustWait(r, shards) {
+			if r.Impatient && m.meetsRival(r) {
+				r.end(register.Held, nil)
+			} else {
+				m.wait(r)
+			}
+			continue
+		}
+		if !p.admits(r) {
+			r.deadline = 0 // It waits for a queue that advances, which is quicker than intents.
+			left = append(left, r)
+			continue
+		}
+		whole := m.address(r, shards)
+		cells, outcome := m.load(r, whole, shards)
+		if outcome == register.Done {
+			outcome = r.Batch.Check(func(i int) *register.Value { return &cells[i].Value })
+		}
+		if outcome == register.Done && n > 1 && m.yields(r, shards, cells) {
+			outcome = register.Held // Otherwise the whole party would lose its vote.
+		}
+		if outcome != register.Done {
+			r.end(outcome, nil)
+			continue
+		}
+		p.add(r, whole, shards, cells)
+	}
+	m.launch(p, locked[0])
+	return append(left, requests[n:]...)
+}
+
+// yields reports whether it is a proposer's turn to write one of the keys of a request.
+func (m *Member) yields(r *Request, shards []*register.Shard, cells []register.Cell) bool {
+	now := m.env.Now()
+	for i, s := range shards {
+		if s.Check(now, register.Ballot{Time: now.Wall}, &r.claims[i], &cells[i]) == register.KeyHeld {
+			return true
+		}
+	}
+	return false
+}
+
+// launch starts the vote of a party, and unlocks the shards.
+func (m *Member) launch(p *party, issuer *register.Shard) {
+	if len(p.requests) == 0 {
 		m.env.Unlock(Write{}, nil)
-		r.end(outcome, nil)
 		return
 	}
-	if !holds(ruleUniqueBallot) {
-		locked = shards
+	issuers := p.shards
+	if holds(ruleUniqueBallot) {
+		issuers = append(issuers, issuer)
 	}
-	ballot, ok := m.issue(locked)
+	reserved := p.depth
+	if !holds(rulePartyIndexes) {
+		reserved = 1
+	}
+	ballot, ok := m.issue(issuers, reserved)
 	if !ok {
-		m.env.Unlock(Write{}, func() { m.start(r) })
+		m.env.Unlock(Write{}, func() { m.start(p.requests) })
 		return
 	}
-	msg, after, outcome := m.bundle(r, whole, shards, cells, ballot)
-	if outcome != register.Done {
+	msg, after := m.bundle(p, ballot)
+	if !m.check(msg, ownedBy(m.self, p.whole, p.shards), ownedBy(m.self, p.whole, p.cells), &Message{}) {
 		m.env.Unlock(Write{}, nil)
-		r.end(outcome, nil)
+		for _, r := range p.requests {
+			r.end(register.Held, nil)
+		}
 		return
 	}
 	body := AppendMessage(nil, msg)
-	v := m.open(msg, ownedBy(m.self, whole, r.keys), ownedBy(m.self, whole, shards), len(body))
-	v.tally, r.sent = &tally{request: r, whole: whole, after: after}, true
+	v := m.open(msg, ownedBy(m.self, p.whole, p.whole.keys()), ownedBy(m.self, p.whole, p.shards), len(body))
+	v.tally = &tally{requests: p.requests, whole: p.whole, after: after}
+	for _, r := range p.requests {
+		r.sent = true
+	}
 	m.env.Unlock(Write{Ballot: ballot, Vote: body}, func() { m.onVoted(m.self, ballot) })
 	m.solicit(v, body)
 }
@@ -161,9 +231,10 @@ func (m *Member) load(r *Request, whole *Bundle, shards []*register.Shard) ([]re
 // shards of two transactions with different keys could otherwise issue the same one.
 const issuerKey = register.VotePrefix
 
-// issue returns a ballot that none of the locked shards has used or will use. It also reserves the timestamp
-// before it, as the ID of the operation. If it returns false, the shards must sync their marks first.
-func (m *Member) issue(shards []*register.Shard) (ballot register.Ballot, ok bool) {
+// issue returns a ballot that none of the locked shards has used or will use. It also reserves depth timestamps
+// before it: the ID of the operation, and the stamps of writes that later ones replace. If it returns false, the shards
+// must sync their marks first.
+func (m *Member) issue(shards []*register.Shard, depth uint64) (ballot register.Ballot, ok bool) {
 	now := m.env.Now()
 	if !shards[0].Observe(now, max(m.peerTime, m.peerForgot.Time)) {
 		m.peerTime, m.peerForgot = 0, register.Ballot{} // that member's clock is too far ahead
@@ -172,7 +243,7 @@ func (m *Member) issue(shards []*register.Shard) (ballot register.Ballot, ok boo
 	for _, s := range shards {
 		last = max(last, s.Clock(), s.Bound())
 	}
-	ballot, ok = register.Ballot{Time: last + 2, Node: m.self}, true
+	ballot, ok = register.Ballot{Time: last + 1 + depth, Node: m.self}, true
 	if m.scoped {
 		ballot = m.placeStatus(shards[0], ballot)
 	}
@@ -186,93 +257,26 @@ func (m *Member) issue(shards []*register.Shard) (ballot register.Ballot, ok boo
 // tell from its own shards what the owners have forgotten, but they keep every tombstone for longer than this.
 const newLineageAge = 10 * time.Second
 
-// bundle applies a request to its cells, and so completes whole. If the outcome is Done, this member can vote
-// for msg, which has its own part.
-func (m *Member) bundle(r *Request, whole *Bundle, shards []*register.Shard, cells []register.Cell, ballot register.Ballot) (msg *Message, after []register.Value, outcome register.Outcome) {
+// bundle applies the requests of a party to its cells, and so completes p.whole. msg has this member's own part.
+func (m *Member) bundle(p *party, ballot register.Ballot) (msg *Message, after [][]register.Value) {
 	forgot := m.peerForgot
 	if m.scoped {
 		if recent := register.Timestamp(register.TimeOf(ballot.Time).Add(-newLineageAge)); forgot.Time < recent {
 			forgot = register.Ballot{Time: recent}
 		}
 	}
-	cur := make([]register.Value, len(r.Batch.Accesses))
+	cur := make([]register.Value, len(p.cells))
 	for i := range cur {
-		if cur[i] = cells[i].Value; cells[i].IsZero() {
-			cur[i] = shards[i].Missing(ballot.Time, forgot)
+		if cur[i] = p.cells[i].Value; p.cells[i].IsZero() {
+			cur[i] = p.shards[i].Missing(ballot.Time, forgot)
 		}
 	}
-	next, outcome := r.Batch.Apply(cur, register.Past{Write: ballot, Op: register.OpID{Time: ballot.Time - 1, Node: m.self}})
-	if outcome != register.Done {
-		return nil, nil, outcome
-	}
-	for i, v := range next {
-		r.claims[i].Base, r.claims[i].Value = cells[i].Accepted, v
-		if v == nil {
-			v = &cur[i]
-		}
-		cur[i] = v.Head()
-	}
-	msg = &Message{Kind: MsgVote, Epoch: m.conf.Epoch, Ballot: ballot, Bundle: whole.partFor(m.self)}
-	if !m.check(msg, ownedBy(m.self, whole, shards), ownedBy(m.self, whole, cells), &Message{}) {
-		return nil, nil, register.Held
-	}
-	return msg, cur, register.Done
-}
-
-// wait queues a request until this member's votes on key have closed. Votes of other coordinators may hold
-// the key forever, so the wait is bounded unless the queue advances.
-func (m *Member) wait(r *Request, key string) {
-	if m.waiters >= maxWaiting {
-		r.end(register.NoQuorum, nil)
-		return
-	}
-	m.waiters++
-	if r.deadline == 0 {
-		r.deadline = m.now() + m.patience()
-	}
-	m.wakeAt(r.deadline)
-	m.waiting[key] = append(m.waiting[key], r)
-}
-
-// wake starts the requests that wait for any of keys, in order, until one has to wait for the same key again.
-func (m *Member) wake(keys ...string) {
-	for _, key := range keys {
-		queue := m.waiting[key]
-		delete(m.waiting, key)
-		advanced := false
-		for i, r := range queue {
-			m.waiters--
-			if m.start(r); len(m.waiting[key]) > 0 {
-				m.waiting[key] = append(m.waiting[key], queue[i+1:]...)
-				break
-			}
-			advanced = advanced || r.sent
-		}
-		if advanced { // nobody is starving, and intents would be slower than the rest of the queue
-			deadline := m.now() + m.patience()
-			for _, r := range m.waiting[key] {
-				r.deadline = deadline
-			}
+	next, after := register.ApplyInOrder(p.batches, p.places, cur, register.Past{Write: ballot, Op: register.OpID{Time: ballot.Time - p.depth, Node: m.self}})
+	for i := range p.claims {
+		if c := &p.claims[i]; !c.Session {
+			c.Base, c.Value = p.cells[i].Accepted, next[i]
 		}
 	}
-}
-
-// expireRequests ends the requests that have waited for too long.
-func (m *Member) expireRequests(now time.Duration) {
-	for _, key := range slices.Sorted(maps.Keys(m.waiting)) {
-		m.waiting[key] = slices.DeleteFunc(m.waiting[key], func(r *Request) bool {
-			if r.deadline <= now {
-				r.end(register.Held, nil)
-			} else {
-				m.wakeAt(r.deadline)
-			}
-			if r.ended {
-				m.waiters--
-			}
-			return r.ended
-		})
-		if len(m.waiting[key]) == 0 {
-			delete(m.waiting, key)
-		}
-	}
+	p.whole.Claims = p.claims
+	return &Message{Kind: MsgVote, Epoch: m.conf.Epoch, Ballot: ballot, Bundle: p.whole.partFor(m.self)}, after
 }

@@ -52,4 +52,10 @@ const (
 	rulePollDurable
 	// A barrier also waits for a vote that is closed, until that is durable. The store shows nothing of a lazy close.
 	ruleBarrierDurable
+	// A request does not share a vote with an earlier one that writes a key that it has read.
+	rulePartyReads
+	// Only requests with the same fences share a vote.
+	rulePartyFences
+	// The coordinator reserves a stamp for each write that a later one in the same vote replaces.
+	rulePartyIndexes
 )

@@ -9,7 +9,7 @@ var Rules = mutation.New(
 	"votevolatile", "votesameballot", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
 	"voteepoch", "votebarrier", "votebarrierepoch", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
 	"voteeverykey", "votereceipt", "votekeepreceipt", "voteforcedalone", "partfence", "pollearly",
-	"votelazyclose",
+	"votelazyclose", "votepartyreads", "votepartyfences", "votepartyindexes",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -57,6 +57,28 @@ var scripts = []script{
 		w.C.restart()
 		w.getFrom(k, w.B, w.C)
 	}},
+	{"votepartyreads", "two swaps wait for a vote on another of their keys", 3, func(w *world) {
+		k, j := w.key(w.A), w.key(w.A)
+		w.A.commit(write(j, "0"))
+		w.A.commit(read(k), write(k, "1"), write(j, "1"))
+		w.A.commit(read(k), write(k, "2"), write(j, "2"))
+		w.exchange(w.A, w.B, w.C)
+	}},
+	{"votepartyfences", "a former holder's write waits behind one without a fence", 3, func(w *world) {
+		k := w.key(w.A)
+		w.fence(w.B, w.C)
+		w.A.commit(write(k, "0"))
+		w.A.commit(write(k, "1"))
+		w.A.commit(fenced, write(k, "2"))
+		w.run(w.members()...)
+	}},
+	{"votepartyindexes", "several writes of one key wait for a vote on it", 3, func(w *world) {
+		k := w.key(w.A)
+		for _, data := range []string{"0", "1", "2", "3"} {
+			w.A.commit(write(k, data))
+		}
+		w.exchange(w.A, w.B, w.C)
+	}},
 	{"votesameballot", "two transactions begin at one instant in different shards", 3, func(w *world) {
 		k, j := w.key(w.A), w.key(w.A)
 		w.A.commit(write(k, "1"))

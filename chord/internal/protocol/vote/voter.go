@@ -159,8 +159,8 @@ func (m *Member) close(v *vote, committed bool, synced func()) {
 	if v.tally != nil {
 		m.answer(v, committed)
 	}
-	if len(m.waiting) > 0 {
-		m.wake(v.keys...)
+	if len(m.waiting) > 0 && slices.ContainsFunc(v.keys, m.isWanted) {
+		m.wake()
 	}
 }
 

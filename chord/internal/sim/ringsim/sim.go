@@ -110,6 +110,8 @@ type Stats struct {
 	// UnanimousVotes, StatusVotes and AbortedVotes count the outcomes that coordinators saw. SettledVotes counts
 	// the votes that a member had to settle, and RestoredVotes those that were open at a start.
 	UnanimousVotes, StatusVotes, AbortedVotes, SettledVotes, RestoredVotes int
+	// SharedVotes counts the transactions that committed in one vote with others.
+	SharedVotes int
 	// Barriers counts the barriers at members with an open vote, ListOperations the appenders' successful
 	// operations, and SavedVotes the unanimous votes that were found after a disaster.
 	Barriers, ListOperations, SavedVotes int
@@ -180,6 +182,7 @@ func (s *Stats) Add(o Stats) {
 	s.Moves += o.Moves
 	s.Confirmed += o.Confirmed
 	s.UnanimousVotes += o.UnanimousVotes
+	s.SharedVotes += o.SharedVotes
 	s.StatusVotes += o.StatusVotes
 	s.AbortedVotes += o.AbortedVotes
 	s.SettledVotes += o.SettledVotes

@@ -94,6 +94,7 @@ func (v *voter) step(from ring.Node, body []byte) {
 func (v *voter) count() {
 	now, total := v.member.Stats(), &v.node.sim.stats
 	total.UnanimousVotes += int(now.Unanimous - v.counted.Unanimous)
+	total.SharedVotes += int(now.Shared - v.counted.Shared)
 	total.StatusVotes += int(now.ByStatus - v.counted.ByStatus)
 	total.AbortedVotes += int(now.Aborted - v.counted.Aborted)
 	total.SettledVotes += int(now.Settled - v.counted.Settled)

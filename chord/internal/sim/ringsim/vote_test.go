@@ -40,6 +40,7 @@ func TestVotes(t *testing.T) {
 		{"unanimous votes", total.UnanimousVotes, 100},
 		{"votes committed by a status", total.StatusVotes, 50},
 		{"votes among the owners of their keys", total.ScopedVotes, 100},
+		{"transactions that shared a vote", total.SharedVotes, 25},
 		{"aborted votes", total.AbortedVotes, 50},
 		{"settled votes", total.SettledVotes, 100},
 		{"votes restored after a crash", total.RestoredVotes, 25},
