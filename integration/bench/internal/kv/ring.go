@@ -65,7 +65,9 @@ func (r *ring) Txn(ctx context.Context, keys []string, value []byte) error {
 func (r *ring) Close() error {
 	var errs []error
 	for _, m := range r.members {
-		errs = append(errs, m.Close())
+		if err := m.Close(); backend.CodeOf(err) != backend.NoQuorum { // The whole ring stops, so it loses its quorum.
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }
