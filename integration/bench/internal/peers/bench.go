@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
@@ -93,6 +95,9 @@ func (b *bench) runStage(ctx context.Context, s stage, dir string, round int) (e
 		}
 		for i := range all {
 			r := all[(i+n+round)%len(all)]
+			if w.skips(r.kind) {
+				continue
+			}
 			if w.locks {
 				if r.lockless {
 					continue
@@ -104,6 +109,9 @@ func (b *bench) runStage(ctx context.Context, s stage, dir string, round int) (e
 			m, err := b.measure(ctx, r, w)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", r.kind.title, w.title, err)
+			}
+			if err := b.prepare(ctx, r, w.after); err != nil {
+				return fmt.Errorf("%s, after %s: %w", r.kind.title, w.title, err)
 			}
 			r.completed[w.name] = true
 			b.record(r, w, m)
@@ -192,9 +200,11 @@ func (b *bench) measure(ctx context.Context, r *instance, w workload) (metrics, 
 	}
 	end := process.Peak(pids(r.members)...)
 	profiled := b.profiler.begin(ctx, r.system, b.slice)
+	besideEnded := b.runBeside(ctx, r, w)
 	done, err := r.runJob(ctx, b.job(w))
+	besideErr := besideEnded()
 	memory, memoryErr := end()
-	if err := errors.Join(err, memoryErr, profiled()); err != nil {
+	if err := errors.Join(err, besideErr, memoryErr, profiled()); err != nil {
 		return metrics{}, err
 	}
 	after, err := usageOf(r.members)
@@ -207,9 +217,24 @@ func (b *bench) measure(ctx context.Context, r *instance, w workload) (metrics, 
 	m := metricsOf(done)
 	n := float64(done.Count())
 	m[cpu] = measure.Millis(after.cpu-before.cpu) / n
+	if w.beside != "" {
+		m[gap] = measure.Millis(done.LongestGap)
+	}
 	m[disk] = float64(after.disk-before.disk) / n / float64(len(r.members))
 	m[memoryMiB] = float64(memory) / (1 << 20)
 	return m, nil
+}
+
+// runBeside starts the workload that runs beside w, if there is one. The function that it returns waits for that.
+func (b *bench) runBeside(ctx context.Context, r *instance, w workload) (wait func() error) {
+	var running errgroup.Group
+	if other, ok := findWorkload(w.beside); ok {
+		running.Go(func() error {
+			_, err := r.runJob(ctx, b.job(other))
+			return err
+		})
+	}
+	return running.Wait
 }
 
 // kill runs a workload and kills a member halfway through.

@@ -54,7 +54,7 @@ func TestSuite(t *testing.T) {
 			require.Len(t, cells, len(kinds())+len(comparisons)+1, r.title)
 			w, _ := findWorkload(r.workload)
 			for i, k := range kinds() {
-				skipped := w.locks && k.name == "raft-http"
+				skipped := w.locks && k.name == "raft-http" || w.skips(k)
 				require.Equal(t, skipped, strings.TrimSpace(cells[i]) == "", "%s, %s", r.title, k.title)
 			}
 		}

@@ -35,6 +35,7 @@ var headline = table{"Three members", []row{
 	{"gets per second, 64 clients", "get-64", rate},
 	{"transactions of 2 keys per second, 16 clients", "txn-2", rate},
 	{"the same with 16 keys", "txn-16", rate},
+	{"transactions on popular keys per second, 50 clients", "popular", rate},
 	{"listings of 1,000 names per second, 64 clients", "names-64", rate},
 	{"median latency of a put, 1 client, ms", "put-1", p50},
 	{"median latency of a get, 1 client, ms", "get-1", p50},
@@ -65,6 +66,7 @@ func tables() []table {
 	return append(all, table{"Disk, memory and failover", []row{
 		{"disk per member for each new key, bytes", "new", disk},
 		{"longest gap between writes when a member is killed, ms", "kill", gap},
+		{"longest gap between writes while 100,000 keys are listed, ms", "create", gap},
 		{"CPU of an idle member with 20,000 keys, % of a core", "rest", idleCPU},
 		{"memory of that member, MiB", "rest", memoryMiB},
 		{"peak memory of a member while 100,000 keys are listed, MiB", "names-many", memoryMiB},

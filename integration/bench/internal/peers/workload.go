@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/integration/bench/internal/kv"
 )
@@ -34,6 +35,10 @@ type workload struct {
 	needs string
 	// locks marks a workload that checks a lock. A system without locks skips it.
 	locks bool
+	// helper marks a workload that uses a helper of a Go client. A system that is reached over HTTP skips it.
+	helper bool
+	// beside names a workload that runs at the same time, and after one that checks the result.
+	beside, after string
 	// mode is zero for an ordinary measurement.
 	mode mode
 	do   func(ctx context.Context, c *client) error
@@ -81,6 +86,10 @@ func stages() []stage {
 			{name: "rest", title: "idle, 20,000 keys", needs: "keys", mode: idle},
 			{name: "counter", title: "increment one counter by compare-and-set, 16 clients", clients: 16, do: increment},
 			{name: "txn-2", title: "transaction that writes 2 keys, 16 clients", clients: 16, needs: "keys", do: txn(2)},
+			{name: "txn-2-64", title: "transaction that writes 2 keys, 64 clients", clients: 64, needs: "keys", do: txn(2)},
+			{name: "popular", title: "transaction on popular keys, 50 clients", clients: 50, do: popular},
+			{name: "audit", clients: 1, count: 1, unscaled: true, mode: setupOnly, do: audit},
+			{name: "transfer", title: "transfer among ten accounts, 50 clients", clients: 50, helper: true, after: "audit", do: transfer},
 			{name: "txn-16", title: "transaction that writes 16 keys, 16 clients", clients: 16, needs: "keys", do: txn(16)},
 			{name: "keys-64k", clients: largeClients, count: largeClients, unscaled: true, mode: setupOnly, do: putNewLarge(64 << 10)},
 			{name: "put-64k", title: "put of 64 KiB, 8 clients", clients: largeClients, needs: "keys-64k", do: putLarge(64 << 10)},
@@ -98,9 +107,14 @@ func stages() []stage {
 		{members: 3, once: true, workloads: []workload{
 			{name: "new", title: "put of 100,000 new keys, 64 clients", clients: fillClients, count: manyKeys, do: putNew("many")},
 			{name: "names-many", title: "list 100,000 keys, 1 client", clients: 1, needs: "new", do: listMany},
+			{name: "lister", clients: 1, mode: setupOnly, do: listGrowing},
+			{name: "create", title: "put of new keys while 100,000 are listed, 16 clients", clients: 16, needs: "new", beside: "lister", do: create},
 		}},
 	}
 }
+
+// skips reports whether a kind of system cannot run the workload.
+func (w workload) skips(k kind) bool { return w.helper && strings.HasSuffix(k.name, "-http") }
 
 // findWorkload looks up a workload by name.
 func findWorkload(name string) (workload, bool) {
@@ -178,6 +192,21 @@ func listGroup(ctx context.Context, c *client) error {
 
 func listMany(ctx context.Context, c *client) error {
 	return c.list(ctx, "many/", scaled(manyKeys, c.scale))
+}
+
+// create adds a key somewhere among the many.
+func create(ctx context.Context, c *client) error {
+	key := fmt.Sprint(keyOf("many", c.rng.IntN(scaled(manyKeys, c.scale))), c.rng.Uint32())
+	return c.store.Put(ctx, key, c.value(valueSize))
+}
+
+// listGrowing lists the many keys while create adds to them.
+func listGrowing(ctx context.Context, c *client) error {
+	n, err := c.store.Names(ctx, "many/")
+	if least := scaled(manyKeys, c.scale); err == nil && n < least {
+		err = fmt.Errorf("%w: listed %d keys, want at least %d", errWrongResult, n, least)
+	}
+	return err
 }
 
 func (c *client) list(ctx context.Context, prefix string, want int) error {
