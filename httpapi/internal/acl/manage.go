@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 	"unicode/utf8"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
@@ -65,12 +66,13 @@ func (res *Resolver) commit(ctx context.Context, do func(b *aclSnapshot) ([]back
 		if err != nil {
 			return err
 		}
-		now, err := json.Marshal(state{Since: time.Now().UTC()})
+		now, err := json.Marshal(state{Since: time.Now().UTC(), Change: uuid.NewV4().String()})
 		if err != nil {
 			return err
 		}
-		ops = append(ops, backend.TxnOp{Verb: backend.VerbCAS, Key: stateRecord, Value: now, Index: known.version})
 		ops = append(ops, known.sweep(time.Now())...)
+		res.ownChange.Store(&ownChange{base: known, state: now, ops: ops})
+		ops = append(ops, backend.TxnOp{Verb: backend.VerbCAS, Key: stateRecord, Value: now, Index: known.version})
 		err = res.store.ChangeRecords(ctx, ops)
 		if err == nil {
 			_, _ = res.latest(ctx) // If this fails, a later refresh finds the change.
@@ -92,6 +94,9 @@ var errContended = backend.Errorf(backend.NotReady, "", "the change was not made
 
 // sweep returns the operations that delete long-expired tokens.
 func (b *aclSnapshot) sweep(now time.Time) (ops []backend.TxnOp) {
+	if b.firstExpiry.IsZero() || now.Sub(b.firstExpiry) < expiredFor {
+		return nil
+	}
 	for hash, t := range b.tokens {
 		if len(ops) < maxSwept && t.expired(now.Add(-expiredFor)) {
 			ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + hash})

@@ -144,6 +144,9 @@ func (res *Resolver) load(state *backend.Entry, epoch uint64, known *timedSnapsh
 	case before.enabled && before.version == state.ModifyIndex && known.epoch == epoch:
 		return before, nil
 	}
+	if b := res.applyOwnChange(state, epoch); b != nil {
+		return b, nil
+	}
 	ctx, cancel := context.WithTimeout(res.ctx, timeout)
 	defer cancel()
 	page, err := res.store.Records(ctx, "")

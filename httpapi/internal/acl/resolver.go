@@ -48,6 +48,7 @@ type Resolver struct {
 	used       atomic.Bool                   // a request has arrived since the last refresh
 	early      chan struct{}                 // requests a refresh within the rate limit for unknown tokens
 	changeLock chan struct{}                 // held while this agent changes the records
+	ownChange  atomic.Pointer[ownChange]     // nil until this agent has sent a change
 	cursorKey  atomic.Pointer[cursorKey]     // nil until a cursor has been sealed or opened
 
 	mu        sync.Mutex

@@ -18,6 +18,8 @@ type aclSnapshot struct {
 	tokens   map[string]*Token // by the hash of the secret
 	policies map[string]*Policy
 	roles    map[string]*Role
+	// firstExpiry is a time before which no token expires, or zero if none ever does.
+	firstExpiry time.Time
 	// datacenter decides which policies and identities have an effect.
 	datacenter string
 }
@@ -82,6 +84,9 @@ func (b *aclSnapshot) add(name string, r record) {
 	switch r := r.(type) {
 	case *Token:
 		b.tokens[r.hash] = r
+		if !r.Expires.IsZero() && (b.firstExpiry.IsZero() || r.Expires.Before(b.firstExpiry)) {
+			b.firstExpiry = r.Expires
+		}
 	case *Policy:
 		b.policies[strings.TrimPrefix(name, policyRecord)] = r
 	case *Role:

@@ -232,6 +232,7 @@ func (res *Resolver) CloneToken(ctx context.Context, accessor, description strin
 // update may repeat or omit the secret and the expiration time, but cannot change them.
 func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, isNew bool) (*Token, string, error) {
 	err := want.check()
+	chosenAccessor, chosenSecret := want.Accessor, secret
 	if isNew {
 		err = cmp.Or(err, checkID("AccessorID", want.Accessor), checkID("SecretID", secret))
 		want.Accessor, secret = cmp.Or(want.Accessor, uuid.NewV4().String()), cmp.Or(secret, uuid.NewV4().String())
@@ -243,6 +244,7 @@ func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, is
 	err = res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, err error) {
 		if isNew {
 			t, err = b.newToken(want, secret)
+			err = cmp.Or(b.checkUnused("SecretID", chosenSecret), b.checkUnused("AccessorID", chosenAccessor), err)
 		} else {
 			t, err = b.updatedToken(want, secret)
 		}
@@ -271,21 +273,24 @@ func (t *Token) check() error {
 	return cmp.Or(t.Identities.check(), checkDescription(t.Description))
 }
 
-// newToken completes a token that is to be created. Accessors are public, so no ID may be both
-// an accessor and a secret.
-func (b *aclSnapshot) newToken(t Token, secret string) (*Token, error) {
-	inUse := func(id string) bool {
-		_, err := b.token(id)
-		return err == nil || b.tokens[hashOf(id)] != nil
+// checkUnused returns an error if an ID that a caller has chosen is in use. Accessors are public, so no ID may be both an
+// accessor and a secret. A random ID needs no such search of all tokens.
+func (b *aclSnapshot) checkUnused(field, id string) error {
+	if id == "" {
+		return nil
 	}
+	if _, err := b.token(id); err == nil || b.tokens[hashOf(id)] != nil {
+		return invalidf("Invalid Token: %s is already in use", field)
+	}
+	return nil
+}
+
+// newToken completes a token that is to be created.
+func (b *aclSnapshot) newToken(t Token, secret string) (*Token, error) {
 	t.Created, t.hash = time.Now().UTC(), hashOf(secret)
 	switch {
 	case len(b.tokens) >= MaxTokens:
 		return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d tokens, its limit; delete some", len(b.tokens))
-	case inUse(secret):
-		return nil, invalidf("Invalid Token: SecretID is already in use")
-	case inUse(t.Accessor):
-		return nil, invalidf("Invalid Token: AccessorID is already in use")
 	case t.Accessor == secret:
 		return nil, invalidf("Invalid Token: AccessorID and SecretID must differ")
 	case t.expired(t.Created):
