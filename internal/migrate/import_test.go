@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -19,8 +20,8 @@ import (
 // faultyBackend is a backend with hooks for injecting faults.
 type faultyBackend struct {
 	*memory.Store
-	mu   sync.Mutex
-	puts int
+	mu                 sync.Mutex
+	puts, transactions int
 	// beforePut and beforeList may fail a call. n is the number of earlier puts.
 	beforePut  func(n int, key string) error
 	beforeList func(q backend.ListQuery) error
@@ -50,6 +51,31 @@ func (b *faultyBackend) Put(ctx context.Context, key string, value []byte, opts 
 		err = b.afterPut(n, key)
 	}
 	return index, err
+}
+
+// Txn treats each operation as a put, except that all fail together.
+func (b *faultyBackend) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if ops[0].Verb != backend.VerbCAS {
+		return b.Store.Txn(ctx, ops)
+	}
+	b.mu.Lock()
+	first := b.puts
+	b.puts, b.transactions = b.puts+len(ops), b.transactions+1
+	b.mu.Unlock()
+	eachOp := func(hook func(int, string) error) (err error) {
+		for i := 0; hook != nil && i < len(ops) && err == nil; i++ {
+			err = hook(first+i, ops[i].Key)
+		}
+		return err
+	}
+	if err := eachOp(b.beforePut); err != nil {
+		return nil, err
+	}
+	res, err := b.Store.Txn(ctx, slices.DeleteFunc(slices.Clone(ops), func(op backend.TxnOp) bool { return op.Key == b.drops }))
+	if err != nil {
+		return nil, err
+	}
+	return res, eachOp(b.afterPut)
 }
 
 func (b *faultyBackend) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
@@ -128,6 +154,7 @@ func TestImport(t *testing.T) {
 	require.True(t, moved.Verified)
 	require.Equal(t, 2500, moved.Written)
 	require.Equal(t, 2500, b.puts)
+	require.Equal(t, 2500/maxGroupKeys+1, b.transactions)
 	require.Equal(t, map[string]bool{"read": true, "compared": true, "written": true, "verified": true}, withCompared(seen))
 	for _, e := range entries {
 		got, err := b.Get(t.Context(), e.Key, backend.GetOptions{})

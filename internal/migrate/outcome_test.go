@@ -20,14 +20,23 @@ type distantBackend struct {
 
 func (b distantBackend) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
 	index, err := b.faultyBackend.Put(ctx, key, value, opts)
-	if err != nil {
-		return 0, err
+	return index, b.answer(ctx, err)
+}
+
+func (b distantBackend) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	res, err := b.faultyBackend.Txn(ctx, ops)
+	return res, b.answer(ctx, err)
+}
+
+func (b distantBackend) answer(ctx context.Context, refusal error) error {
+	if refusal != nil {
+		return refusal
 	}
 	select {
 	case <-time.After(b.delay):
-		return index, nil
+		return nil
 	case <-ctx.Done():
-		return 0, backend.Errorf(backend.UnknownOutcome, key, "no answer")
+		return backend.Errorf(backend.UnknownOutcome, "", "no answer")
 	}
 }
 
@@ -57,15 +66,15 @@ func namesIn(t *testing.T, b backend.Backend) (keys []string) {
 func TestFailureCountsWritesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFaultyBackend(t, backend.DefaultLimits())
-		b.beforePut = func(n int, key string) error {
-			if n == concurrency+5 {
+		b.beforePut = func(_ int, key string) error {
+			if key == fmt.Sprintf("k%05d", maxKeysInFlight+5) {
 				return backend.Errorf(backend.Unauthorized, key, "denied")
 			}
 			return nil
 		}
-		report, err := run(t, importing(distantBackend{b, time.Second}, writeJSONL(t, many(5*concurrency)...)))
+		report, err := run(t, importing(distantBackend{b, time.Second}, writeJSONL(t, many(5*maxKeysInFlight)...)))
 		stored := namesIn(t, b)
-		require.ErrorContains(t, err, "after "+countKeys(len(stored))+fmt.Sprint(" of ", 5*concurrency))
+		require.ErrorContains(t, err, "after "+countKeys(len(stored))+fmt.Sprint(" of ", 5*maxKeysInFlight))
 		requireLists(t, stored, report.Changed)
 		require.Equal(t, len(stored), report.Written)
 		require.Zero(t, report.Uncertain)
@@ -78,12 +87,12 @@ func TestInterruptionWaitsForAnswers(t *testing.T) {
 			b := newFaultyBackend(t, backend.DefaultLimits())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			report, err := importing(distantBackend{b, delay}, writeJSONL(t, many(5*concurrency)...)).Run(ctx)
+			report, err := importing(distantBackend{b, delay}, writeJSONL(t, many(5*maxKeysInFlight)...)).Run(ctx)
 			if delay < interruptGrace {
-				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after %d keys of %d", concurrency, 5*concurrency))
+				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after %d keys of %d", maxKeysInFlight, 5*maxKeysInFlight))
 				requireLists(t, namesIn(t, b), report.Changed)
 			} else {
-				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after 0 keys (and perhaps %d more) of %d", concurrency, 5*concurrency))
+				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after 0 keys (and perhaps %d more) of %d", maxKeysInFlight, 5*maxKeysInFlight))
 				requireLists(t, namesIn(t, b), report.Uncertain)
 			}
 		})
