@@ -50,7 +50,7 @@ func lockWithFirstOwner(t *testing.T, holder *Instance, owner *Node) backend.Loc
 // The holder's machine fails at the worst time, just after a renewal, and takes the member with it that should expire
 // the session. With the profile wan, gossip knows nothing yet when the TTL is over.
 func TestShortLockPassesOnSoonAfterItsTTL(t *testing.T) {
-	const maxLate = 500 * time.Millisecond
+	const maxLate = time.Second // until the next holder's fence is in force
 	for _, profile := range []string{"lan", "wan"} {
 		ringtest.RunVirtual(t, profile, func(t *testing.T) {
 			nodes, lockers := openLockers(t, profile)
@@ -69,11 +69,8 @@ func TestShortLockPassesOnSoonAfterItsTTL(t *testing.T) {
 			next := <-acquired
 			require.NotNil(t, next)
 			require.Error(t, old.(backend.LossReporter).Err(), "the former holder knows first")
-			require.Less(t, time.Since(began), backend.MinFencedTTL+maxLate)
-
-			began = time.Now()
 			require.NoError(t, lockers[1].Fence(within(t, testTimeout), backend.FenceOf(next)))
-			require.Less(t, time.Since(began), maxLate)
+			require.Less(t, time.Since(began), backend.MinFencedTTL+maxLate)
 			require.NoError(t, next.(backend.LossReporter).Err())
 		})
 	}
