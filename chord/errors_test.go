@@ -48,7 +48,7 @@ func testCanceledCallersLeaveNoState(t *testing.T) {
 						_, err = n.Get(ctx, key, backend.GetOptions{})
 					}
 					if err != nil {
-						if code := backend.CodeOf(err); code != backend.NoQuorum && code != backend.UnknownOutcome {
+						if code := backend.CodeOf(err); code != backend.Canceled && code != backend.NoQuorum && code != backend.UnknownOutcome {
 							t.Errorf("unexpected error for a canceled call: %v", err)
 						}
 						return

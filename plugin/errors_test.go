@@ -51,12 +51,16 @@ func TestErrorsWithoutACode(t *testing.T) {
 		{fmt.Errorf("get: %w", context.DeadlineExceeded), reads, backend.NoQuorum},
 		{fmt.Errorf("put: %w", context.DeadlineExceeded), writes, backend.UnknownOutcome},
 		{context.Canceled, reads, backend.NoQuorum},
-		{backend.ErrCanceled, writes, backend.NoQuorum}, // Older hosts do not know Canceled.
 		{context.Canceled, writes, backend.UnknownOutcome},
 	} {
 		got := decodeError(status.Convert(encodeError(test.err, test.what)))
 		require.Equal(t, &backend.Error{Code: test.want, Message: test.err.Error()}, got)
 	}
+}
+
+// Hosts of 0.7.0 do not know Canceled.
+func TestCanceledIsSentAsNoQuorum(t *testing.T) {
+	require.ErrorIs(t, decodeError(status.Convert(encodeError(backend.ErrCanceled, writes))), backend.ErrNoQuorum)
 }
 
 // An unknown code from a newer peer, including 0, becomes Internal with the number in the message.

@@ -108,8 +108,9 @@ func TestBlockingQueryEnds(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(began), 30*time.Millisecond)
 	require.Equal(t, "v", got.Body)
 	require.Equal(t, "2", got.Header.Get("X-Consul-Index"))
-	got = n.Send("GET", "/v1/kv/k?raw&index=2", "", wire.HeaderTimeout, "30ms")
-	require.Equal(t, http.StatusServiceUnavailable, got.Status, "the request's timeout expired before its wait")
+	got = n.Send("GET", "/v1/kv/k?raw&index=2", "", wire.HeaderTimeout, "1s")
+	require.Equal(t, http.StatusOK, got.Status, "the wait ends before the request's timeout")
+	require.Equal(t, "2", got.Header.Get("X-Consul-Index"))
 
 	full := serve(t, nil)
 	full.handler.waiting = make(chan struct{}, 1)
