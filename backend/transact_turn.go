@@ -26,8 +26,8 @@ type contender struct {
 	// turn is nil until an attempt has been ready to commit.
 	turn  *turns.Turn
 	leave func(keep time.Duration)
-	// queued is set if the turn has had to wait.
-	queued bool
+	// queued is set if the turn has others before it, and waited once the call has waited for them.
+	queued, waited bool
 
 	// began is the start of the last attempt.
 	began  time.Time
@@ -50,8 +50,9 @@ func (c *contender) mayCommit(keys []string) bool {
 // pause waits after an attempt that has failed with err. It returns false if ctx has ended.
 func (c *contender) pause(ctx context.Context, err error) bool {
 	switch {
-	case c.turn != nil && c.turn.Queued():
-		return c.turn.Wait(ctx, transactLease) && contextError(ctx) == nil
+	case c.queued && !c.waited:
+		c.awaitTurn(ctx)
+		return contextError(ctx) == nil
 	case c.turn != nil && CodeOf(err) == TxnConflict:
 		// If the losers backed off further and further, the host that has won would keep winning.
 		c.losses++
@@ -61,6 +62,18 @@ func (c *contender) pause(ctx context.Context, err error) bool {
 		c.outage = newRetrier()
 	}
 	return c.outage.pause(ctx)
+}
+
+// awaitTurn waits for the call's turn, for half of the time that ctx has left. The call then competes without one, because
+// those before it may be much slower.
+func (c *contender) awaitTurn(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	c.waited = true
+	c.turn.Wait(ctx, transactLease)
 }
 
 // end ends the call's turn, if it has one. Now and then it first leaves the keys alone for as long as its last attempt

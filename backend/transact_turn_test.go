@@ -113,38 +113,41 @@ func TestTransactWaitsForNoStuckRival(t *testing.T) {
 		_ = sleep.For(t.Context(), time.Millisecond)
 		began := time.Now()
 		for _, c := range []struct {
-			key   string
-			waits time.Duration
-		}{{"other", 0}, {"k", time.Second - time.Millisecond}} {
-			require.NoError(t, backend.Transact(t.Context(), store, backend.TxOptions{}, func(tx backend.Tx) error {
-				return extend(t.Context(), tx, c.key)
-			}))
-			require.Equal(t, c.waits, time.Since(began))
+			key            string
+			timeout, until time.Duration
+		}{{"other", time.Hour, 0}, {"k", 200 * time.Millisecond, 100 * time.Millisecond}, {"k", time.Hour, time.Second - time.Millisecond}} {
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			require.NoError(t, backend.Transact(ctx, store, backend.TxOptions{}, func(tx backend.Tx) error { return extend(ctx, tx, c.key) }))
+			require.Equal(t, c.until, time.Since(began))
 		}
 		close(stuck)
 		wg.Wait()
-		require.Equal(t, "xxx", valueOf(t, store, "k"))
+		require.Equal(t, "xxxx", valueOf(t, store, "k"))
 	})
 }
 
 func TestCanceledHelpersSayCanceledDespiteConflicts(t *testing.T) {
 	store := newStore(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	attempts := 0
-	rival := func() {
-		set(t, store, "k", "a rival's")
-		if attempts++; attempts == 2 {
-			cancel()
+	// rivalry returns a context, and a function that writes the key and cancels that context at its second call.
+	rivalry := func() (context.Context, func()) {
+		ctx, cancel := context.WithCancel(t.Context())
+		attempts := 0
+		return ctx, func() {
+			set(t, store, "k", "a rival's")
+			if attempts++; attempts == 2 {
+				cancel()
+			}
 		}
 	}
+	ctx, rival := rivalry()
 	err := backend.Transact(ctx, store, backend.TxOptions{}, func(tx backend.Tx) error {
 		defer rival()
 		return extend(ctx, tx, "k")
 	})
 	require.ErrorIs(t, err, backend.ErrCanceled)
 
-	ctx, cancel = context.WithCancel(t.Context())
-	attempts = 0
+	ctx, rival = rivalry()
 	_, err = backend.Modify(ctx, store, "k", backend.PutOptions{}, func(old *backend.Entry) ([]byte, error) {
 		rival()
 		return appendX(old)
