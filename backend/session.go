@@ -82,7 +82,7 @@ type SessionOptions struct {
 	Data []byte
 	// Fenced declares that every write under the session's locks carries a Fence, so that losing a lock to a brief
 	// stall does no harm. It allows a TTL from MinFencedTTL, and is not stored. The HTTP API still rejects a
-	// TTL below MinTTL.
+	// TTL below MinTTL. With such a TTL, acquiring a lock whose last holder has raised its fence raises the new one.
 	Fenced bool
 }
 

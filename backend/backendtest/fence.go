@@ -83,6 +83,18 @@ var fenceCases = []testCase{
 		c.unlock(second)
 		c.requireFenced(backend.FenceOf(second)) // Its own fence is still not raised.
 	}},
+	{"a handover in one transaction supersedes a raised fence", func(c *check) {
+		first, second := c.session(backend.SessionOptions{}).ID, c.session(backend.SessionOptions{}).ID
+		acquire := func(ops ...backend.TxnOp) backend.Fence {
+			res, err := c.b.(backend.Transactional).Txn(c.ctx, ops)
+			require.NoError(c, err)
+			return backend.Fence{Key: c.key("lock"), Token: res.Results[len(ops)-1].Entry.LockToken}
+		}
+		old := acquire(backend.TxnOp{Verb: backend.VerbLock, Key: c.key("lock"), Session: first})
+		require.NoError(c, c.fence(old))
+		acquire(backend.TxnOp{Verb: backend.VerbUnlock, Key: c.key("lock"), Session: first}, backend.TxnOp{Verb: backend.VerbLock, Key: c.key("lock"), Session: second})
+		c.requireFenced(old)
+	}},
 	{"a transaction begun under an older fence cannot commit", func(c *check) {
 		first, old := c.lockAndFence("lock")
 		tx := c.begin(backend.TxOptions{})

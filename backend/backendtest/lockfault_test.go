@@ -144,6 +144,7 @@ var fenceFaults = []fault{
 		"a write with an outdated fence changes nothing", "writes without a fence, or with the fence of another lock, are unaffected",
 		"a fence outlives the key of its lock", "no write of an old holder happens once Fence has returned",
 		"a fence that nobody has raised holds as long as its lock", "the next holder supersedes a raised fence",
+		"a handover in one transaction supersedes a raised fence",
 	}, breaks: func(h *hooks) {
 		h.fenced(func(string, backend.Fence) (backend.Fence, error) { return backend.Fence{}, nil })
 	}},

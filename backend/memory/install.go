@@ -33,6 +33,9 @@ func (s *Store) checkIndexes(key string, n int) error {
 // notifies a holder that lost the key before anyone can observe the change, logs the change, and wakes the
 // key's watchers. The caller holds mu for writing and has called checkIndexes.
 func (s *Store) install(key string, e *backend.Entry) uint64 {
+	if e != nil && e.Session != "" && e.LockToken == 0 && s.fences[key] == s.index && s.index+1 < maxIndex {
+		s.index++ // See supersede.
+	}
 	s.index++
 	old := s.entries[key]
 	if e == nil {

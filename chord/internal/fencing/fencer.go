@@ -42,8 +42,9 @@ type Fencer struct {
 
 	mu       sync.Mutex
 	known    register.Fences
-	learned  register.Fences // not passed to the shards yet
-	unsealed map[string]bool // locks whose fences need completing; true once that has started
+	learned  register.Fences   // not passed to the shards yet
+	unsealed map[string]bool   // locks whose fences need completing; true once that has started
+	cleared  map[string]uint64 // by lock, the last token for which Unraised has ended the earlier holders' writes
 
 	// sawDead is set when Vouched finds a write that this member considers dead.
 	sawDead atomic.Bool

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -34,11 +35,11 @@ const (
 // Fence raises a fence. Once it returns nil, the owners reject every write that carries an older token of
 // the lock.
 func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
-	return f.raise(ctx, want, want.Token)
+	return f.raise(ctx, want, func(r Ring) error { return fence.Raise(r, want.Key, want.Token) })
 }
 
-// raise makes the owners reject all tokens below oldest, on behalf of the holder of want.
-func (f *Fencer) raise(ctx context.Context, want backend.Fence, oldest uint64) error {
+// raise calls do to change the fence of a lock, on behalf of the holder of want.
+func (f *Fencer) raise(ctx context.Context, want backend.Fence, do func(Ring) error) error {
 	if err := f.core.Limits.CheckKey(want.Key); err != nil {
 		return err
 	}
@@ -61,8 +62,7 @@ func (f *Fencer) raise(ctx context.Context, want backend.Fence, oldest uint64) e
 	if isFirst && f.LockCount() >= backend.MaxFences {
 		return backend.TooManyFences(want.Key)
 	}
-	r := f.Ring(ctx)
-	err := fence.Raise(r, want.Key, oldest)
+	err := do(f.Ring(ctx))
 	var below *backend.Error
 	switch {
 	case errors.Is(err, fence.ErrNewer):
@@ -73,11 +73,11 @@ func (f *Fencer) raise(ctx context.Context, want backend.Fence, oldest uint64) e
 		return &backend.Error{Code: backend.NoQuorum, Key: want.Key, Message: "the fence is not in force yet; see chord-plugin status, and try again", Cause: err}
 	}
 	_ = f.Refresh(ctx, want.Key) // updates a client's table; the fence is in force even if this fails
-	// A successor that found no fence relies on its lock alone; see Unraised.
-	if isFirst {
-		return f.checkHolder(ctx, want)
+	if !isFirst && ringkeys.IsHostLock(want.Key) {
+		return nil
 	}
-	return nil
+	// A successor that has found the fence vacant relies on its lock alone; see Unraised. A server never does.
+	return f.checkHolder(ctx, want)
 }
 
 // checkHolder returns a LockLost error unless the token of a fence holds its lock.

@@ -61,7 +61,8 @@ func (s *Service) supersede(ctx context.Context, ops []backend.TxnOp, res *backe
 		if ops[r.Op].Verb != backend.VerbLock {
 			continue
 		}
-		if err := s.fencing.Supersede(ctx, backend.Fence{Key: r.Entry.Key, Token: r.Entry.LockToken}); err != nil {
+		fence := backend.Fence{Key: r.Entry.Key, Token: r.Entry.LockToken}
+		if err := s.fencing.Supersede(ctx, fence, sessionID(ops[r.Op].Session)); err != nil {
 			return backend.WithContextError(ctx, backend.Errorf(backend.UnknownOutcome, r.Entry.Key,
 				"the lock was acquired, but its former holder may still be able to write; lock it again: %v", err))
 		}

@@ -49,7 +49,7 @@ type Fencer interface {
 	RecordRefusal(counter string, r *register.Refusal)
 	Refresh(ctx context.Context, lock string) error
 	Unraised(ctx context.Context, of backend.Fence) (bool, error)
-	Supersede(ctx context.Context, of backend.Fence) error
+	Supersede(ctx context.Context, of backend.Fence, session string) error
 }
 
 // Repairer is the part of repair.Repairer that this package uses.

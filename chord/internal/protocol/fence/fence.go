@@ -104,8 +104,23 @@ const (
 // an older token becomes visible unless it was visible already. Raise retries until the caller's deadline.
 // The caller must have verified that the token belongs to the current holder.
 func Raise(r Ring, lock string, token uint64) error {
+	return raisePatiently(r, lock, register.Attempt{Token: token})
+}
+
+// Vacate is Raise for a token that no holder has had. It ends the writes that rely on the lock's fence.
+func Vacate(r Ring, lock string, token uint64) error {
+	return raisePatiently(r, lock, register.Attempt{Token: token, Number: register.VacantAttempt})
+}
+
+// IsVacant reports whether a lock has no fence, or one on which no write can rely.
+func IsVacant(r Reader, lock string) (bool, error) {
+	e, _, err := read(r, register.FenceKey(lock))
+	return e.Empty() || e.Try == e.Sealed && e.Sealed.Number&register.VacantAttempt != 0, err
+}
+
+func raisePatiently(r Ring, lock string, first register.Attempt) error {
 	for {
-		err := raise(r, lock, token)
+		err := raise(r, lock, first)
 		if err == nil || errors.Is(err, ErrNewer) {
 			return err
 		}
@@ -138,7 +153,7 @@ func Complete(r Ring, lock string) error {
 			}
 			seen, polls, tookOver = e.Try, 0, false
 		case polls >= takeoverPolls:
-			if err := raise(r, lock, e.Try.Token); err == nil || errors.Is(err, ErrNewer) {
+			if err := raise(r, lock, e.Try); err == nil || errors.Is(err, ErrNewer) {
 				return nil
 			}
 			polls, tookOver = 0, true
@@ -152,7 +167,8 @@ func Complete(r Ring, lock string) error {
 // raise makes one attempt, and another for each member that turns out to be damaged or far behind. Such a member
 // counts as missing. The repair of a damaged one may be waiting for a key that this fence has yet to settle, and
 // anti-entropy updates the other kind without making the holder wait.
-func raise(r Ring, lock string, token uint64, excluded ...ring.Node) error {
+func raise(r Ring, lock string, want register.Attempt, excluded ...ring.Node) error {
+	token := want.Token
 	e, index, err := load(r, lock)
 	switch {
 	case err != nil:
@@ -164,7 +180,7 @@ func raise(r Ring, lock string, token uint64, excluded ...ring.Node) error {
 		return nil
 	case e.Try.Token != token:
 		// A dropped fence leaves its passes in cells, so a later attempt must not reuse its numbers.
-		e.Try = register.Attempt{Token: token, Number: e.Drop.Step << 32}
+		e.Try = register.Attempt{Token: token, Number: e.Drop.Step<<32 | want.Number&register.VacantAttempt}
 	}
 	e.Try.Number++
 	if index, err = store(r, e, index); err != nil {
@@ -184,7 +200,7 @@ func raise(r Ring, lock string, token uint64, excluded ...ring.Node) error {
 		s := settler{r: r, p: p, e: e, by: by}
 		var at *memberError
 		if err := s.run(); errors.As(err, &at) && at.excludes() {
-			return raise(r, lock, token, append(excluded, at.member)...)
+			return raise(r, lock, want, append(excluded, at.member)...)
 		} else if err != nil {
 			return err
 		}

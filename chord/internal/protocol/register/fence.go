@@ -45,6 +45,9 @@ type Attempt struct {
 	Token, Number uint64
 }
 
+// VacantAttempt is a bit of Attempt.Number. It marks a token that no holder has had, so that no write relies on it.
+const VacantAttempt = 1 << 31
+
 // Compare orders attempts. The seal of a later attempt replaces the seal of an earlier one.
 func (a Attempt) Compare(b Attempt) int {
 	return cmp.Or(cmp.Compare(a.Token, b.Token), cmp.Compare(a.Number, b.Number))
