@@ -65,6 +65,22 @@ func TestWaitingRequestIsNotOvertaken(t *testing.T) {
 	require.Equal(t, "2", string(w.B.peek(j).Data))
 }
 
+func TestWaitLastsWhileTheQueueAdvances(t *testing.T) {
+	w := newWorld(t, 3)
+	k := w.key(w.A)
+	withFence := func(token uint64) step { // Different fences keep the requests from sharing a vote.
+		return func(_ *operation, b *register.Batch) { b.Fences = []register.Fence{{Key: "other", Token: token}} }
+	}
+	w.A.commit(write(k, "0"))
+	w.A.commit(write(k, "1"), withFence(1))
+	last := w.A.commit(write(k, "2"), withFence(2))
+	first := last.request.deadline
+	w.advance(minPatience/2, false, []*node{w.A})
+	w.exchange(w.A, w.B, w.C)
+	require.Equal(t, register.Done, last.outcome)
+	require.Greater(t, last.request.deadline, first)
+}
+
 func TestImpatientRequestWaitsOnlyForItsOwnCoordinator(t *testing.T) {
 	w := newWorld(t, 3)
 	k := w.key(w.A)

@@ -68,7 +68,28 @@ func (m *Member) wake() {
 	m.waiting = nil
 	clear(m.wanted)
 	slices.SortFunc(queue, func(a, b *Request) int { return cmp.Compare(a.number, b.number) })
-	m.start(queue)
+	m.start(slices.Clone(queue))
+	m.renewDeadlines(queue)
+}
+
+// renewDeadlines gives more time to the requests that wait for one of those that has just been sent. Nobody is starving
+// then, and intents would be slower than the rest of the queue.
+func (m *Member) renewDeadlines(woken []*Request) {
+	if len(m.waiting) == 0 {
+		return
+	}
+	advanced := map[string]bool{}
+	for _, r := range woken {
+		for i := 0; r.sent && i < len(r.keys); i++ {
+			advanced[r.keys[i]] = true
+		}
+	}
+	deadline := m.now() + m.patience()
+	for _, r := range m.waiting {
+		if slices.ContainsFunc(r.keys, func(key string) bool { return advanced[key] }) {
+			r.deadline = deadline
+		}
+	}
 }
 
 // expireRequests ends the requests that have waited for too long.

@@ -130,7 +130,6 @@ func (m *Member) startVote(requests []*Request) (left []*Request) {
 			continue
 		}
 		if !p.admits(r) {
-			r.deadline = 0 // It waits for a queue that advances, which is quicker than intents.
 			left = append(left, r)
 			continue
 		}
