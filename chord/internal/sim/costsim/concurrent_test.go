@@ -134,7 +134,7 @@ func TestContendedTransactions(t *testing.T) {
 // keys. It returns the number of calls that they have completed, by rival and member. No call may fail.
 func compete(t *testing.T, l layout, rivals []rival) (calls [][]int) {
 	members := l.members
-	const rings, keys, roundTrips = 4, 4, 200
+	const rings, keys, roundTrips = 12, 4, 200
 	tallies := make([]tally, len(rivals)*members)
 	for seed := range uint64(rings) {
 		r := l.open(t, regions, seed)
