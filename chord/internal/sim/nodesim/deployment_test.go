@@ -100,6 +100,9 @@ func (d *deployment) resize() {
 		size = pick(4, 5, 7, 7, 9)
 	}
 	d.logf("PHASE size %d", size)
+	if d.abrupt() && d.size > size {
+		time.Sleep(killInterval) // A rollout with a surge ends with a kill.
+	}
 	for d.abrupt() && d.size > size {
 		d.size--
 		d.converge(deployBound)
