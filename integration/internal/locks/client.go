@@ -228,7 +228,7 @@ func (c *client) write(at crew.Target, h *hold, o judge.Operation) {
 	switch code := backend.CodeOf(err); {
 	case err == nil:
 	case code == backend.Fenced:
-		o.Outcome = judge.Refused
+		o.Outcome, o.Former = judge.Refused, !h.active()
 	case code == backend.TxnConflict, crew.Nothing(code):
 		o.Outcome = judge.Nothing
 	case code == backend.UnknownOutcome:

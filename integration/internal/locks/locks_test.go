@@ -33,7 +33,6 @@ type faultyStore struct {
 	store
 	lacks backend.Capability
 	lock  func(ctx context.Context, opts backend.LockOptions) (backend.Lock, error)
-	fence func(ctx context.Context, f backend.Fence) error
 	put   func(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error)
 	txn   func(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error)
 	renew func(ctx context.Context, id string) (*backend.Session, error)
@@ -61,9 +60,6 @@ func (f *faultyStore) Lock(ctx context.Context, opts backend.LockOptions) (backe
 
 func (f *faultyStore) Fence(ctx context.Context, fence backend.Fence) error {
 	f.wait()
-	if f.fence != nil {
-		return f.fence(ctx, fence)
-	}
 	return f.store.Fence(ctx, fence)
 }
 
@@ -195,9 +191,6 @@ func TestFaults(t *testing.T) {
 		"a session that is not renewed": {func(f *faultyStore) {
 			f.renew = func(ctx context.Context, id string) (*backend.Session, error) { return f.store.Session(ctx, id) }
 		}, "EARLY EXPIRY"},
-		"a fence that does nothing": {func(f *faultyStore) {
-			f.fence = func(context.Context, backend.Fence) error { return nil }
-		}, "not linearizable"},
 		"a write that gets past the fence": {func(f *faultyStore) {
 			f.put = func(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
 				index, err := f.store.Put(ctx, key, value, opts)

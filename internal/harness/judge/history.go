@@ -66,6 +66,8 @@ type Operation struct {
 	Expect string
 	// Token is the fencing token of a write or a Fence, or 0 for none.
 	Token uint64
+	// Former is set if that token may have lost its lock before the write returned, which justifies a rejection.
+	Former bool
 	// Index is the modify index returned, or 0 for none.
 	Index uint64
 	// Call and Return are relative to the start of the history.

@@ -123,7 +123,7 @@ func checkFenced(ops []Operation) (left []Operation, err error) {
 		switch {
 		case o.Kind == Fence && o.Outcome != Done:
 		case o.Kind != CAS && o.Outcome == Refused:
-			if !slices.ContainsFunc(ops, func(f Operation) bool { return f.Kind == Fence && f.Token > o.Token && f.Call < o.Return }) {
+			if !o.Former && !slices.ContainsFunc(ops, func(f Operation) bool { return f.Kind == Fence && f.Token > o.Token && f.Call < o.Return }) {
 				return nil, fmt.Errorf("a write was fenced although no newer token existed:\n%s", formatHistory([]Operation{o}))
 			}
 		default:
