@@ -75,7 +75,7 @@ func TestWaitLastsWhileTheQueueAdvances(t *testing.T) {
 	w.A.commit(write(k, "1"), withFence(1))
 	last := w.A.commit(write(k, "2"), withFence(2))
 	first := last.request.deadline
-	w.advance(minPatience/2, false, []*node{w.A})
+	w.now += minPatience / 2
 	w.exchange(w.A, w.B, w.C)
 	require.Equal(t, register.Done, last.outcome)
 	require.Greater(t, last.request.deadline, first)
