@@ -346,6 +346,14 @@ func (p *Peers) Alive(node ring.Node) bool {
 	return s != nil && p.responsive(s)
 }
 
+// Gone reports whether a node that has been seen is believed to be down, and has no connection.
+func (p *Peers) Gone(id ring.ID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.all[id.Node()]
+	return s != nil && !s.connected && p.unreachable(s)
+}
+
 func (p *Peers) responsive(s *peerState) bool {
 	return (s.connected || s.gossip == gossip.Alive) && !p.unreachable(s)
 }

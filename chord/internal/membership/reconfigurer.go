@@ -105,7 +105,10 @@ func New(c *core.Core, replica Replica, fencing Fencer, repair Repairer, watch W
 	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1), informed: map[ring.ID]bool{}}
 	full := func(member ring.ID) bool { return c.Peers.Full(member.Node()) }
 	attended := func(member ring.ID) bool { return r.gossipAbout(member).Attended }
-	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Floor: opts.Floor, Attended: attended, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
+	r.driver = reconfig.New(reconfig.Config{
+		Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Floor: opts.Floor,
+		Attended: attended, Impaired: c.Peers.Impaired, Full: full, Gone: c.Peers.Gone, Timeouts: reconfig.DefaultTimeouts, Log: c.Log,
+	})
 	r.epochFollower = newEpochFollower(r)
 	r.SetSyncRate(opts.SyncRate)
 	return r

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 func TestAdoptionThatLowersCopiesWaits(t *testing.T) {
@@ -92,6 +94,16 @@ func TestWaitingJoinExpires(t *testing.T) {
 	r.run(2 * DefaultTimeouts.JoinExpiry)
 	require.NoError(t, r.err)
 	require.ErrorIs(t, r.driver.Confirm(id), ErrNothingToConfirm)
+}
+
+func TestJoinerThatHasStoppedIsNotAdmitted(t *testing.T) {
+	r := newScriptedRing(t, "a1 a2 a3", false)
+	r.join("a4 a5")
+	stopped := r.joiners[0].ID
+	r.driver.Gone = func(id ring.ID) bool { return id == stopped }
+	r.settle()
+	require.False(t, r.Current().New.Has(stopped))
+	require.Len(t, r.Current().New.Members, 4)
 }
 
 func TestRemovalsNeedNoConfirmation(t *testing.T) {

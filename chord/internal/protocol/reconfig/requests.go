@@ -108,7 +108,7 @@ func (d *Driver) requestedJoins(now time.Time, conf *ring.Configuration) (joiner
 	var newest time.Time
 	for _, id := range sortedIDs(d.joins) {
 		j := d.joins[id]
-		if conf.New.Has(id) || now.Sub(j.last) > d.JoinExpiry || j.level < conf.Level {
+		if conf.New.Has(id) || now.Sub(j.last) > d.JoinExpiry || j.level < conf.Level || d.Gone != nil && d.Gone(id) {
 			delete(d.joins, id)
 			continue
 		}
