@@ -92,6 +92,10 @@ func (d *deployment) rollOut() {
 	if after := d.configuration(); fixed && after.Epoch != before.Epoch {
 		d.failf("cost", "a restart of fixed machines has changed the ring from epoch %d to %d", before.Epoch, after.Epoch)
 	}
+	replaces := d.kills && d.surge == 0 && d.volumes == "discarded" && len(before.All()) == d.floor && !d.partitioned
+	if after := d.configuration(); replaces && after.Epoch > before.Epoch+2*uint64(d.floor) {
+		d.failf("cost", "the successors of killed copies took from epoch %d to %d, which is more than one change each", before.Epoch, after.Epoch)
+	}
 }
 
 func (d *deployment) resize() {
