@@ -102,11 +102,11 @@ func startNodes(ctx context.Context, cfg systemConfig) (_ *system, err error) {
 	}, nil
 }
 
-// runJobOnNodes spreads a job's clients over the nodes. If the job kills a member, all clients run on the
-// first node, so that none of them dies and one process observes the whole gap.
+// runJobOnNodes spreads a job's clients over the nodes. If the job measures a gap, all clients run on the
+// first node, so that one process observes all of it, and none of them dies with a member.
 func runJobOnNodes(ctx context.Context, addrs []string, j job) (*measure.Result, error) {
 	w, _ := findWorkload(j.Workload) // the node reports an unknown workload
-	if w.mode == killMember {
+	if w.mode == killMember || w.beside != "" {
 		addrs = addrs[:1]
 	}
 	parts := make([]*measure.Result, min(len(addrs), j.Clients))
