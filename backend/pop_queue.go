@@ -185,11 +185,15 @@ func (q *queue) endListing(p *popper, keys []string) string {
 func (p *popper) listFree(ctx context.Context, want int, busy map[string]int) (free []string, err error) {
 	want = max(want, len(p.held)) // Many locks thus take few listings.
 	var contested []string
-	walk(ctx, p.store, ListQuery{Prefix: p.prefix, Limit: want + len(p.held) + len(busy)}, func(item *ListItem, listErr error) bool {
+	// Only entries show their holders. Once the call has met a lock, one listing is cheaper than a read of each key.
+	q := ListQuery{Prefix: p.prefix, Limit: want + len(p.held) + len(busy), Values: len(p.held) > 0}
+	walk(ctx, p.store, q, func(item *ListItem, listErr error) bool {
 		switch {
 		case listErr != nil:
 			err = listErr
 		case p.held[item.Name]:
+		case item.Entry != nil && item.Entry.Session != "":
+			p.held[item.Name] = true
 		case busy[item.Name] > 0:
 			contested = append(contested, item.Name)
 		default:

@@ -27,6 +27,30 @@ func TestPopUnderTakesNoLock(t *testing.T) {
 	require.Nil(t, e)
 }
 
+// getCounter is a store that counts the calls of Get.
+type getCounter struct {
+	*memory.Store
+	gets int
+}
+
+func (s *getCounter) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	s.gets++
+	return s.Store.Get(ctx, key, opts)
+}
+
+func TestPopUnderDoesNotReadEveryLock(t *testing.T) {
+	store := &getCounter{Store: newStore(t)}
+	for i := range 1000 {
+		_, err := store.Lock(t.Context(), backend.LockOptions{Key: fmt.Sprint("jobs/", i)})
+		require.NoError(t, err)
+	}
+	set(t, store, "jobs/free", "v")
+	e, err := backend.PopUnder(t.Context(), store, "jobs/")
+	require.NoError(t, err)
+	require.Equal(t, "jobs/free", e.Key)
+	require.Less(t, store.gets, 50)
+}
+
 // lockedAfterGet is a store in which each key is locked right after it was read.
 type lockedAfterGet struct{ *memory.Store }
 
