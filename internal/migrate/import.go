@@ -381,7 +381,13 @@ func (m *Import) compare(ctx context.Context, doing string, extra func(*backend.
 		m.items[i].index, m.items[i].equal = 0, false
 	}
 	next := 0
-	_, err := walkPages(ctx, m.Backend, m.Timeout, q, func(of *backend.ListItem) error {
+	nextWanted := func() string {
+		if m.Others != KeepOthers || next == len(m.items) {
+			return ""
+		}
+		return m.items[next].key
+	}
+	_, err := walkSkipping(ctx, m.Backend, m.Timeout, q, nextWanted, func(of *backend.ListItem) error {
 		for next < len(m.items) && m.items[next].key < of.Name {
 			next++
 		}

@@ -180,6 +180,25 @@ func withCompared(seen map[string]bool) map[string]bool {
 	return seen
 }
 
+func TestImportSkipsTheKeysBetweenItsOwn(t *testing.T) {
+	b := newFaultyBackend(t, backend.DefaultLimits())
+	for _, e := range append(many(3000), Entry{Key: "zé", Value: []byte("same")}) {
+		_, err := b.Store.Put(t.Context(), e.Key, e.Value, backend.PutOptions{})
+		require.NoError(t, err)
+	}
+	pages := 0
+	b.beforeList = func(q backend.ListQuery) error {
+		if q.Values {
+			pages++
+		}
+		return nil
+	}
+	report, err := run(t, importing(b, writeJSONL(t, Entry{Key: "a"}, Entry{Key: "zé", Value: []byte("same")})))
+	require.NoError(t, err)
+	require.Equal(t, []int{1, 1}, []int{report.Written, report.Present})
+	require.Equal(t, 4, pages, "two to compare, and two to verify")
+}
+
 // TestResume checks that an interrupted import resumes where it stopped.
 func TestResume(t *testing.T) {
 	b := newFaultyBackend(t, backend.DefaultLimits())

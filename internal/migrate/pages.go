@@ -17,6 +17,12 @@ var errStopWalk = errors.New("enough")
 // number of pages, each of which is a consistent read. Page sizes follow backend.NextPage, and are halved
 // if the backend rejects a page as too large.
 func walkPages(ctx context.Context, b backend.Backend, timeout time.Duration, q backend.ListQuery, take func(*backend.ListItem) error) (int, error) {
+	return walkSkipping(ctx, b, timeout, q, func() string { return "" }, take)
+}
+
+// walkSkipping is walkPages for a caller that needs only some keys. After each page, nextWanted returns the first key that
+// it still needs, or "" for any.
+func walkSkipping(ctx context.Context, b backend.Backend, timeout time.Duration, q backend.ListQuery, nextWanted func() string, take func(*backend.ListItem) error) (int, error) {
 	q.Limit = backend.PageSize
 	if q.Values {
 		q.Limit = backend.FirstPage
@@ -48,5 +54,14 @@ func walkPages(ctx context.Context, b backend.Backend, timeout time.Duration, q 
 		}
 		n++
 		q.Limit = backend.NextPage(page, q)
+		if key := nextWanted(); key != "" && len(key) < b.Limits().MaxKeySize {
+			q.After = max(q.After, justBefore(key))
+		}
 	}
+}
+
+// justBefore returns a string that sorts after all keys below the given one, and before that. No key has a byte 0 or 0xff.
+func justBefore(key string) string {
+	last := len(key) - 1
+	return key[:last] + string([]byte{key[last] - 1, 0xff})
 }
