@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,13 +125,13 @@ func TestTwoSecretsComeBack(t *testing.T) {
 		u.do(http.MethodPost, path("overwritten"), secret("wrong"))
 		u.awaitSaved()
 
-		var log struct {
-			Folders []struct {
-				Mount   string
-				Changes []struct{ After time.Time }
-			}
+		type folder struct {
+			Mount   string
+			Changes []struct{ After time.Time }
 		}
+		var log struct{ Folders []folder }
 		require.NoError(t, json.Unmarshal([]byte(u.output("snapshot", "log", "-deleted", "-json")), &log))
+		log.Folders = slices.DeleteFunc(log.Folders, func(f folder) bool { return f.Mount == "" }) // The server deletes its own keys too.
 		require.Len(t, log.Folders, 1)
 		copied := u.open(log.Folders[0].Changes[0].After, "-mount", log.Folders[0].Mount)
 		copied.unseal()
