@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
@@ -18,15 +20,17 @@ func openWithClient(t *testing.T) (members []*member, client *member) {
 	return nodes[:3], nodes[3]
 }
 
-// Only the members know of the newer fence.
+// Only the members know of the newer fence. The client knows of the earlier one, so it does not check the lock itself.
 func forwardedCommitKeepsFence(t *testing.T) {
 	members, client := openWithClient(t)
 	for _, m := range members {
 		m.learnFence()
 	}
+	outdated := backend.Fence{Key: testFence.Key, Token: testFence.Try.Token - 1}
+	earlier := register.FenceEntry{Key: outdated.Key, Try: register.Attempt{Token: outdated.Token, Number: 1}}
+	require.NoError(t, client.fencing.MergeTable(fencing.Table{register.AppendFenceEntry(nil, &earlier)}))
 	tx, err := client.kv.Begin(client.ctx, backend.TxOptions{})
 	require.NoError(t, err)
-	outdated := backend.Fence{Key: testFence.Key, Token: testFence.Try.Token - 1}
 	for _, key := range []string{"a", "b"} {
 		require.NoError(t, tx.Put(client.ctx, key, []byte("v"), backend.PutOptions{Fence: outdated}))
 	}
