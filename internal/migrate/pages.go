@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/keyorder"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -55,13 +56,7 @@ func walkSkipping(ctx context.Context, b backend.Backend, timeout time.Duration,
 		n++
 		q.Limit = backend.NextPage(page, q)
 		if key := nextWanted(); key != "" && len(key) < b.Limits().MaxKeySize {
-			q.After = max(q.After, justBefore(key))
+			q.After = max(q.After, keyorder.JustBefore(key))
 		}
 	}
-}
-
-// justBefore returns a string that sorts after all keys below the given one, and before that. No key has a byte 0 or 0xff.
-func justBefore(key string) string {
-	last := len(key) - 1
-	return key[:last] + string([]byte{key[last] - 1, 0xff})
 }

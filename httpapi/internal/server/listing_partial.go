@@ -8,6 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
+	"github.com/chord-plugin/chord-plugin/internal/base/keyorder"
 )
 
 // listReadable lists the keys that the caller may read.
@@ -172,10 +173,10 @@ func (v partialView) skipDenied(q *backend.ListQuery) bool {
 	if !ok || !strings.HasPrefix(next, q.Prefix) {
 		return false
 	}
-	// After is exclusive and is compared with folded names. No key contains the byte 0xff.
+	// After is exclusive and is compared with folded names.
 	name, _ := q.Fold(next)
 	if last := len(name) - 1; name != q.Prefix && name[last] != 0 && last < v.limits.MaxKeySize {
-		q.After = max(q.After, name[:last]+string([]byte{name[last] - 1, 0xff}))
+		q.After = max(q.After, keyorder.JustBefore(name))
 	}
 	return true
 }
