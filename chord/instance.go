@@ -26,6 +26,8 @@ type Instance struct {
 	cfg  Config
 	done chan struct{}
 	wg   sync.WaitGroup
+	// admit is Config.AdmitWrite.
+	admit func(context.Context) error
 	// used is set once the ring has answered a host, who must not take an empty ring for it.
 	used atomic.Bool
 
@@ -60,6 +62,7 @@ func openOrStandIn(cfg Config) (*Node, error) {
 // newInstance returns an Instance for a node that is already open.
 func newInstance(node *Node) *Instance {
 	i := &Instance{cfg: node.cfg, node: node, http: node.cfg.HTTPAddr, done: make(chan struct{}), next: make(chan struct{}), left: make(chan struct{})}
+	i.admit = node.cfg.AdmitWrite
 	i.keeper = locking.New(lockStore{i}, nil)
 	i.wg.Go(i.supervise)
 	return i

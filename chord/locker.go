@@ -18,10 +18,13 @@ type lockStore struct{ *Instance }
 var _ locking.Store = lockStore{}
 
 func (u lockStore) CreateSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {
-	return withBoundNode(ctx, u.Instance, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateSession(ctx, opts) })
+	return withWritingNode(ctx, u.Instance, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateSession(ctx, opts) })
 }
 
 func (u lockStore) RenewSession(ctx context.Context, id string) (*backend.Session, error) {
+	if err := u.admitWrite(ctx); err != nil {
+		return nil, err
+	}
 	return withNode(ctx, u.Instance, func(n *Node) (*backend.Session, error) { return n.RenewSession(ctx, id) })
 }
 
@@ -40,5 +43,5 @@ func (u lockStore) Sessions(ctx context.Context) ([]*backend.Session, error) {
 
 // CreateLasting creates a session with an arbitrary lifetime; see [Node.CreateLasting].
 func (i *Instance) CreateLasting(ctx context.Context, opts backend.SessionOptions, lasts time.Duration) (*backend.Session, error) {
-	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateLasting(ctx, opts, lasts) })
+	return withWritingNode(ctx, i, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateLasting(ctx, opts, lasts) })
 }

@@ -30,11 +30,14 @@ the temporary directory or, without one, in the data directory or in memory.
 
 ` + pointHelp + `
 
+If those files are another ring's, say what becomes of that ring. -take-over leaves a
+mark beside them. While the mark exists, that ring admits no writer and saves nothing.
+With -drill, it stays in service.
+
 With -standby, the ring stays closed, and the next restore with -at writes only what has
 changed. Add -every to keep following. To promote such a standby, restore -at latest
--tokens. If the other ring's files are out of reach, -at standby without a FILE opens it
-at the point that it holds. A promotion leaves a mark beside those files, so that the
-other ring admits no server when it returns. Add -drill if that ring stays in service.
+-take-over -tokens. If the other ring's files are out of reach, -at standby without a
+FILE opens it at the point that it holds.
 
 A failed restore into an empty ring is rolled back. Otherwise, run the command
 again, or run it with -abandon and no FILE, which deletes the partially restored
@@ -51,7 +54,8 @@ active, -replace prints a warning, and asks for confirmation at a terminal.`
 	c.flags.BoolVar(&r.noSave, "no-save", false, "With -replace, do not save the existing keys first")
 	c.flags.BoolVar(&r.abandon, "abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.flags.BoolVar(&r.standby, "standby", false, "With -at, keep the ring closed, as a standby")
-	c.flags.BoolVar(&r.drill, "drill", false, "Open a copy of another ring, or promote its standby, without marking it as replaced")
+	c.flags.BoolVar(&r.takeOver, "take-over", false, "With -at, replace the ring that saved the files, which then admits no writer")
+	c.flags.BoolVar(&r.drill, "drill", false, "With -at, open a copy of the ring that saved the files, which stays in service")
 	c.flags.DurationVar(&r.every, "every", 0, "With -standby, follow the latest point at this `INTERVAL`, such as 5m")
 	c.flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation after a warning")
 	c.run = func(ctx context.Context, args []string) error {
@@ -81,7 +85,8 @@ type restoreCommand struct {
 	input                *pointInput
 	request              httpapi.RestoreRequest // without its Snapshot
 	abandon, noSave, yes bool
-	standby, drill       bool
+	standby              bool
+	takeOver, drill      bool
 	every                time.Duration
 }
 
@@ -92,7 +97,7 @@ func (r *restoreCommand) checkFlags() error {
 	case r.abandon && r.input.at+r.input.ring != "":
 		return usagef("-abandon takes neither -at nor -ring")
 	}
-	return r.checkStandbyFlags()
+	return cmp.Or(r.checkIntentFlags(), r.checkStandbyFlags())
 }
 
 // restoreFile verifies and restores a snapshot.
@@ -158,9 +163,9 @@ member. It can still appear, under a key that the snapshot lacks. To rule that o
 the member with an empty data directory (see "Replace a member's data" in docs/recovery.md).
 `
 
-// restore sends a verified snapshot, which is nil for -abandon, and prints the result. It calls onSending, unless that is
-// nil, once nothing but the agent can keep the restore from taking place.
-func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *snapfile.Info, onSending func()) error {
+// restore sends a verified snapshot, which is nil for -abandon, and prints the result. t is nil unless the ring
+// replaces another.
+func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *snapfile.Info, t *takeover) error {
 	return r.withClient(func(agent *httpapi.Client) (err error) {
 		var earlier earlierKeys
 		if r.request.Replace { // otherwise the agent refuses a ring that has keys
@@ -177,14 +182,16 @@ func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *
 		if err := r.checkNoStandby(ctx, agent); err != nil {
 			return err
 		}
-		if onSending != nil {
-			onSending()
+		if err := r.beginTakeover(ctx, t); err != nil {
+			return errors.Join(err, earlier.discard())
 		}
 		req := r.request
 		req.Snapshot = snapshot
 		stop := r.watchKeys(ctx, agent, info.Keys)
 		done, err := agent.Restore(ctx, req)
-		if err = errors.Join(err, stop()); err != nil {
+		shown := stop()
+		r.endTakeover(ctx, agent, t, err)
+		if err = errors.Join(err, shown); err != nil {
 			return earlier.onFailure(ctx, agent, err)
 		}
 		if r.standby && earlier.path != "" {

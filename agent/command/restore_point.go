@@ -10,7 +10,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
@@ -68,66 +67,30 @@ func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Ti
 		return withOwnPoint(err, held)
 	}
 	r.input.printPoint(catalog, point, at)
+	if held != nil && at.IsZero() && held.Point != "" && held.Of == catalog.Ring && point.PrecedesHeld(held.Time) {
+		return withOwnPoint(errors.New("nothing was changed: the standby holds a later point, so files have been lost"), held)
+	}
+	t, err := r.planTakeover(ctx, catalog.Ring, location, catalog.Newest().At)
+	if err != nil {
+		return err
+	}
 	if r.request.Replace { // Otherwise the ring has no keys of its own to lose.
 		if err := r.input.confirmGap(ctx, r.clientFlags, r.yes); err != nil {
 			return err
 		}
 	}
-	if held == nil {
-		return r.openWithoutStandby(ctx, location, catalog, point)
+	if held != nil {
+		fmt.Fprint(r.stderr, ownTokensReminder)
 	}
-	if at.IsZero() && held.Point != "" && held.Of == catalog.Ring && point.PrecedesHeld(held.Time) {
-		return withOwnPoint(errors.New("nothing was changed: the standby holds a later point, so files have been lost"), held)
-	}
-	return r.promote(ctx, location, catalog, point, held)
-}
-
-// openWithoutStandby restores a point into a ring that is no standby. If the files are another ring's, this one may be its
-// replacement, or only a copy. Only a promotion says which, so the operator has to leave the mark.
-func (r *restoreCommand) openWithoutStandby(ctx context.Context, location string, c *points.Catalog, p *points.Point) error {
-	own, err := r.ownLabel(ctx)
-	if err != nil {
-		return err
-	}
-	if !r.drill && c.Ring != own {
-		mark := backup.NewPromotion(own, c.Newest().At).MarkName(c.Ring)
-		fmt.Fprintf(r.stderr, notPromotedWarning, c.Ring, mark+" in "+location)
-	}
-	return r.send(ctx, c, p, nil, nil)
-}
-
-// promote opens a standby at a point. It leaves the mark first, because the agent may finish the restore after this
-// command was interrupted.
-func (r *restoreCommand) promote(ctx context.Context, location string, c *points.Catalog, p *points.Point, held *ringadmin.StandbyStatus) error {
-	own, err := r.ownLabel(ctx)
-	if err != nil {
-		return err
-	}
-	replaces := !r.drill && c.Ring != own // A ring may also end its time as a standby with its own files.
-	if replaces {
-		fmt.Fprintf(r.stderr, markNotice, c.Ring)
-	}
-	if err := r.confirmPromotion(ctx, c.Newest().At); err != nil {
-		return err
-	}
-	promotion := backup.NewPromotion(own, c.Newest().At)
-	marked := false
-	err = r.send(ctx, c, p, held, func() { marked = replaces && r.markReplaced(ctx, location, c.Ring, promotion) })
-	switch {
-	case marked && wasRefused(err) && r.isStillStandby(ctx) && unmark(ctx, location, c.Ring, promotion):
-		fmt.Fprintf(r.stderr, unmarkedNotice, c.Ring)
-	case marked && err != nil:
-		fmt.Fprintf(r.stderr, markStaysNotice, c.Ring)
-	case marked:
-		r.warnIfRunning(ctx, location, c.Ring, promotion)
-	case err == nil && r.drill:
+	err = r.send(ctx, catalog, point, held, t)
+	if err == nil && held != nil && r.drill {
 		fmt.Fprint(r.stderr, endOfDrillNotice)
 	}
 	return err
 }
 
-// send merges the files of a point, and restores the result. onSending is as for restore.
-func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *ringadmin.StandbyStatus, onSending func()) error {
+// send merges the files of a point, and restores the result. t is nil unless the ring replaces another.
+func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *ringadmin.StandbyStatus, t *takeover) error {
 	merged, discard, err := r.input.merge(r.clientFlags, func(m *points.Merger) (*points.Merged, error) {
 		m.NeedsRecords = r.request.Tokens
 		if r.standby {
@@ -145,7 +108,7 @@ func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.
 	if held != nil && !merged.Info.HoldsChanges() {
 		fmt.Fprintln(r.stderr, "no short way leads there from what the standby holds, so all keys are loaded again")
 	}
-	return r.restore(ctx, merged.Open(), &merged.Info, onSending)
+	return r.restore(ctx, merged.Open(), &merged.Info, t)
 }
 
 // inspectRing returns the state of a standby, or nil for any other ring. It fails with errHoldsKeys if the agent would

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
@@ -25,13 +23,7 @@ const (
 	// Each update takes two of the configurations that members keep, so it must not be frequent.
 	minFollowInterval = time.Minute
 	maxFollowInterval = standby.MaxAge / 2
-	// markTimeout bounds the marking of a replaced ring, for which the operator waits before starting the servers.
-	markTimeout = 10 * time.Second
 )
-
-const splitBrainWarning = `warning: the other ring has saved a point only %v ago, so it may still be running.
-If servers use both rings, their data diverges and cannot be merged. Stop its servers first.
-`
 
 const silentRingWarning = `warning: the other ring has saved nothing for %v, so its files may lack what it serves.
 If you have just promoted it, wait until its status shows increments.
@@ -47,7 +39,7 @@ func (r *restoreCommand) checkNoStandby(ctx context.Context, agent *httpapi.Clie
 	if err != nil || status.Standby == nil || status.Standby.Point == "" {
 		return nil // A token that may restore need not be able to read the status.
 	}
-	return fmt.Errorf("the ring is a %s; nothing was changed. Promote it with -at, or add -replace to delete its keys", standby.Describe(status.Standby))
+	return fmt.Errorf("the ring is a %s; nothing was changed. Promote it with -at and -take-over, or add -replace to delete its keys", standby.Describe(status.Standby))
 }
 
 func (r *restoreCommand) checkStandbyFlags() error {
@@ -56,8 +48,6 @@ func (r *restoreCommand) checkStandbyFlags() error {
 		return usagef("-standby requires -at latest, or a time")
 	case r.standby && r.request.Tokens:
 		return usagef("a standby would keep tokens that are revoked later; pass -tokens when you promote it")
-	case r.drill && (r.standby || r.input.at == ""):
-		return usagef("-drill applies to the promotion of a standby, so it requires -at, and excludes -standby")
 	case r.every == 0:
 		return nil
 	case !r.standby:
@@ -110,7 +100,7 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 	if err := r.checkOtherRing(ctx, catalog); err != nil {
 		return err
 	}
-	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= backup.AliveWithin {
+	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= aliveWithin {
 		fmt.Fprintf(r.stderr, silentRingWarning, age.Round(time.Second))
 		if err := r.requireConfirmation(ctx, r.yes); err != nil {
 			return err
@@ -141,107 +131,6 @@ const ownTokensReminder = `This ring keeps its own ACL tokens, even those that y
 the command names each one that differs there. Delete or update those before you send clients here.
 `
 
-// confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out
-// by themselves.
-func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Time) error {
-	fmt.Fprint(r.stderr, ownTokensReminder)
-	age := time.Since(lastSaved)
-	if age >= backup.AliveWithin || r.drill {
-		return nil
-	}
-	fmt.Fprintf(r.stderr, splitBrainWarning, age.Round(time.Second))
-	return r.requireConfirmation(ctx, r.yes)
-}
-
-const markNotice = `The ring %s will be marked as replaced. If it is down, it admits no server when it returns.
-For a drill, add -drill.
-`
-
-const unmarkedWarning = `warning: the other ring will not learn of this promotion, and its servers can become active again when it returns: %v
-To prevent that, create an empty file named %s
-`
-
-const notPromotedWarning = `warning: this ring is no standby, so this command does not mark the ring %s as replaced. Without a mark,
-its servers become active again when it returns. If this ring replaces it, create an empty file named
-%s
-`
-
-const markStaysNotice = `The ring %s stays marked as replaced. Repeat this command, unless the standby has been promoted.
-To keep the marked ring in service instead, stop the standby's servers. Then run this on the marked ring:
-chord-plugin snapshot forget -promotion
-`
-
-const unmarkedNotice = `The agent has refused the promotion, so this command has removed its mark for the ring %s.
-Any mark of an earlier attempt still applies.
-`
-
-const endOfDrillNotice = `This ring is no standby now. After the drill, stop its servers, and repeat this command with
--standby -replace -no-save instead of -drill. The follower then goes on.
-`
-
-// markReplaced leaves the mark of a promotion, and reports whether it could. A failure is only a warning, because the
-// promotion must not depend on the right to write there.
-func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string, p backup.Promotion) bool {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	store, err := openStore(location)
-	if err == nil {
-		err = p.Mark(ctx, store, ring)
-	}
-	if err != nil {
-		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
-	}
-	return err == nil
-}
-
-// isStillStandby reports whether the ring is known to be a standby. A refusal does not prove that, because it can come in
-// the middle of a large restore.
-func (r *restoreCommand) isStillStandby(ctx context.Context) (isStandby bool) {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	_ = r.withClient(func(agent *httpapi.Client) error { // After an error, the state is unknown.
-		status, err := agent.Status(ctx)
-		isStandby = err == nil && status.Standby != nil
-		return err
-	})
-	return isStandby
-}
-
-// unmark removes the mark of a promotion that has not taken place, and reports whether it could.
-func unmark(ctx context.Context, location, ring string, p backup.Promotion) bool {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	store, err := openStore(location)
-	return err == nil && store.Remove(ctx, p.MarkName(ring)) == nil
-}
-
-// warnIfRunning warns if a ring has saved since its mark, which then does not stop it.
-func (r *restoreCommand) warnIfRunning(ctx context.Context, location, ring string, p backup.Promotion) {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	store, err := openStore(location)
-	if err != nil {
-		return // The ring itself reports the promotion too.
-	}
-	all, _ := points.Load(ctx, store, points.Span{})
-	if slices.ContainsFunc(all, func(c *points.Catalog) bool { return c.Ring == ring && c.Newest().At.After(p.At) }) {
-		fmt.Fprintln(r.stderr, "warning: the other ring has saved during the promotion, so it is running, and the mark does not stop it. "+
-			"Stop its servers before you start these")
-	}
-}
-
-// ownLabel returns the backup.RingLabel of the agent's ring.
-func (r *restoreCommand) ownLabel(ctx context.Context) (label string, _ error) {
-	err := r.withClient(func(agent *httpapi.Client) error {
-		status, err := agent.Status(ctx)
-		if err == nil {
-			label = backup.RingLabel(status.RingID, status.RingName)
-		}
-		return err
-	})
-	return label, err
-}
-
 // withOwnPoint adds to an error about the target that a standby can do without it.
 func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 	if held == nil || held.Point == "" {
@@ -250,7 +139,7 @@ func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 	if errors.Is(err, snapfile.ErrWrongKey) { // The files are there, so nothing needs to be given up.
 		return fmt.Errorf("%w\nPass the backup.key of the ring %s, not that of the standby", err, held.Of)
 	}
-	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby", err, points.FormatTime(held.Time))
+	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby, with -take-over or -drill", err, points.FormatTime(held.Time))
 }
 
 // openStandby opens a standby at the point that it holds.
@@ -269,21 +158,15 @@ func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
 	}
 	fmt.Fprintf(r.stderr, "point: %s, %v ago, without the other ring's tokens, policies and roles\n",
 		points.FormatTime(held.Time), time.Since(held.Time).Round(time.Second))
-	if err := r.confirmPromotion(ctx, held.Time); err != nil {
+	t, err := r.planTakeover(ctx, held.Of, "", held.Time)
+	if err != nil {
 		return err
 	}
+	fmt.Fprint(r.stderr, ownTokensReminder)
 	info := &snapfile.Info{Agent: "standby", Time: held.Time, Chain: snapfile.Chain{From: held.Point}}
 	var noChanges bytes.Buffer
 	if err := snapfile.WriteEntries(&noChanges, info, nil, func(func(*jsonl.Entry) error) error { return nil }); err != nil {
 		return err
 	}
-	own, err := r.ownLabel(ctx)
-	if err != nil {
-		return err
-	}
-	if !r.drill {
-		mark := backup.Promotion{By: own, At: time.Now()}.MarkName(held.Of)
-		fmt.Fprintf(r.stderr, unmarkedWarning, "-at standby leaves no mark", mark+" in that ring's snapshot_dir")
-	}
-	return r.restore(ctx, &noChanges, info, nil)
+	return r.restore(ctx, &noChanges, info, t)
 }

@@ -164,49 +164,63 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 	require.Len(t, filesWithEarlierKeys(), 1)
 }
 
-func TestFailedPromotionRemovesItsMarkOnlyFromAStandby(t *testing.T) {
-	standby := ringadmin.Status{RingID: "4567cdef", Halted: true, Standby: &ringadmin.StandbyStatus{Of: otherRing}}
-	for name, tc := range map[string]struct {
-		failure backend.Code
-		later   ringadmin.Status
-		marks   int
-	}{
-		"refused":                     {backend.Unauthorized, standby, 0},
-		"refused after a start":       {backend.Invalid, ringadmin.Status{Halted: true}, 1},
-		"promoted by another command": {backend.Invalid, ringadmin.Status{}, 1},
-		"unknown outcome":             {backend.UnknownOutcome, standby, 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			ring := &restoredRing{status: standby, laterStatus: &tc.later, restoreErr: injected(tc.failure)}
-			code, out := ring.restore(t.Context(), t, "-at latest target")
-			require.NotZero(t, code, out)
-			require.EqualValues(t, 1, ring.restores.Load(), out)
-			marks, err := filepath.Glob("target/replaced-*")
-			require.NoError(t, err)
-			require.Len(t, marks, tc.marks, out)
-		})
+func marksInTarget(t *testing.T) []string {
+	marks, err := filepath.Glob("target/replaced-*")
+	require.NoError(t, err)
+	return marks
+}
+
+func TestOpeningAnotherRingsFilesNeedsAnIntent(t *testing.T) {
+	rings := map[string]ringadmin.Status{
+		"a new ring": {RingID: "4567cdef"},
+		"a standby":  {RingID: "4567cdef", Halted: true, Standby: &ringadmin.StandbyStatus{Of: otherRing}},
+	}
+	for name, status := range rings {
+		for flags, want := range map[string]struct{ restores, marks int }{
+			"": {}, "-yes": {}, "-replace -yes": {}, "-take-over -drill": {}, "-drill": {1, 0}, "-take-over": {1, 1},
+		} {
+			t.Run(name+" "+flags, func(t *testing.T) {
+				ring := &restoredRing{status: status}
+				code, out := ring.restore(t.Context(), t, flags+" -at latest target")
+				require.EqualValues(t, want.restores, ring.restores.Load(), out)
+				require.Len(t, marksInTarget(t), want.marks, out)
+				if want.restores > 0 {
+					require.Zero(t, code, out)
+					return
+				}
+				require.Equal(t, 2, code, out)
+				require.Regexp(t, `(?s)-take-over.*-drill`, out)
+				require.Empty(t, filesWithEarlierKeys())
+			})
+		}
 	}
 }
 
-// The first command may yet succeed. Both give their promotion the same time, because the last point is an hour old.
-func TestRefusedPromotionKeepsTheMarkOfAnotherCommand(t *testing.T) {
-	standby := ringadmin.Status{RingID: "4567cdef", Halted: true, Standby: &ringadmin.StandbyStatus{Of: otherRing}}
-	first := &restoredRing{status: standby, restoreErr: injected(backend.UnknownOutcome)}
-	_, out := first.restore(t.Context(), t, "-at latest target")
-	target, err := filepath.Abs("target")
-	require.NoError(t, err)
-	marks := func() []string {
-		names, err := filepath.Glob(filepath.Join(target, "replaced-*"))
-		require.NoError(t, err)
-		return names
+func TestRingNeverMarksItself(t *testing.T) {
+	for _, flags := range []string{"", "-take-over"} {
+		code, out := (&restoredRing{status: ringadmin.Status{RingID: otherRing}}).restore(t.Context(), t, flags+" -at latest target")
+		require.Zero(t, code, out)
+		require.Empty(t, marksInTarget(t))
 	}
-	before := marks()
-	require.Len(t, before, 1, out)
+}
 
-	second := &restoredRing{status: standby, restoreErr: injected(backend.Unauthorized)}
-	_, out = second.restore(t.Context(), t, "-at latest "+target)
-	require.Contains(t, out, "has refused the promotion")
-	require.Equal(t, before, marks())
+// The agent may yet finish the restore.
+func TestFailedTakeoverKeepsItsMark(t *testing.T) {
+	ring := &restoredRing{status: ringadmin.Status{RingID: "4567cdef"}, restoreErr: injected(backend.UnknownOutcome)}
+	code, out := ring.restore(t.Context(), t, "-take-over -at latest target")
+	require.NotZero(t, code, out)
+	require.Len(t, marksInTarget(t), 1)
+	require.Contains(t, out, "snapshot forget -promotion")
+}
+
+func TestTakeoverWithoutAMarkNeedsAConfirmation(t *testing.T) {
+	unwritable := ringadmin.Status{RingID: "4567cdef", RingName: strings.Repeat("n", 300)} // No file can have such a name.
+	for flags, restores := range map[string]int{"": 0, "-yes": 1} {
+		ring := &restoredRing{status: unwritable}
+		_, out := ring.restore(t.Context(), t, flags+" -take-over -at latest target")
+		require.Contains(t, out, "create an empty file named replaced-"+otherRing)
+		require.EqualValues(t, restores, ring.restores.Load(), out)
+	}
 }
 
 // The target's only point is an hour old.
@@ -218,7 +232,7 @@ func TestRestoreOfAnEarlierPointThanRequested(t *testing.T) {
 		"-at 10m target":               {true, false}, // An empty ring has nothing to lose.
 	} {
 		t.Run(args, func(t *testing.T) {
-			code, out := (&restoredRing{}).restore(t.Context(), t, args)
+			code, out := (&restoredRing{status: ringadmin.Status{RingID: otherRing}}).restore(t.Context(), t, args)
 			require.Zero(t, code, out)
 			require.Equal(t, want.warns, strings.Contains(out, "the increments do not explain that"), out)
 			require.Equal(t, want.keeps, len(filesWithEarlierKeys()) == 1, out)
@@ -290,8 +304,8 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"a point and -abandon":  {&restoredRing{}, "-replace -abandon -at latest target", "takes neither"},
 		"a mistyped time":       {&restoredRing{}, "-replace -at yesteryear target", "yesteryear"},
 		"a missing target":      {&restoredRing{}, "-replace -at latest missing", "nothing was changed"},
-		"a truncated point":     {&restoredRing{}, "-replace -at latest cut", "nothing was changed"},
-		"a point far too early": {&restoredRing{}, "-replace -at 10m target", "the increments do not explain that"},
+		"a truncated point":     {&restoredRing{}, "-replace -take-over -at latest cut", "nothing was changed"},
+		"a point far too early": {&restoredRing{}, "-replace -take-over -at 10m target", "the increments do not explain that"},
 		"no status":             {&restoredRing{statusErr: injected(backend.Internal)}, "-replace -at latest target", "injected failure"},
 
 		"a file over a standby":         {standbyAt("bbbbbbbb", time.Minute), "ring.snap", "the ring is a standby"},
@@ -301,7 +315,8 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"update to a truncated point":   {standbyAt("bbbbbbbb", 2*time.Hour), "-standby -at latest cut", "nothing was changed"},
 		"opening half an update":        {standbyAt("", time.Hour), "-yes -at standby", "holds no complete point"},
 		"opening what is no standby":    {&restoredRing{}, "-yes -at standby", "is no standby"},
-		"opening beside a live ring":    {standbyAt("bbbbbbbb", 0), "-at standby", "add -yes"},
+		"opening beside a live ring":    {standbyAt("bbbbbbbb", 0), "-take-over -at standby", "add -yes"},
+		"opening without an intent":     {standbyAt("bbbbbbbb", time.Hour), "-yes -at standby", "-take-over"},
 
 		"a follower that replaces":   {&restoredRing{}, "-replace -standby -every 5m -at latest target", "would delete the keys"},
 		"opening with -replace":      {standbyAt("bbbbbbbb", time.Hour), "-replace -yes -at standby", "reads no files"},

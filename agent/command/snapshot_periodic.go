@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,6 +16,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // periodicSave is the state of snapshot save -every.
@@ -71,7 +74,7 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 			fatal = unusable
 			stop()
 		case backup.IsClosed(err):
-			p.noteClosed()
+			p.noteClosed(err)
 		case err == nil, errors.Is(err, backup.ErrNotDue):
 		case errors.Is(err, backup.ErrEmpty):
 			p.reportEmpty(ctx)
@@ -97,8 +100,25 @@ func absolute(location string) string {
 	return location
 }
 
+var errReplaced = backend.Errorf(backend.NotReady, "", "another ring "+phrase.RingReplaced+", so nothing is saved; see chord-plugin status")
+
+// isReplaced reports whether another ring is known to have taken over. Further snapshots would only push out the history.
+func (p *periodicSave) isReplaced(ctx context.Context) (replaced bool) {
+	_ = p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error { // The token need not be able to read the status.
+		status, err := agent.Status(ctx)
+		if err == nil && status.Diagnostics != nil {
+			replaced = slices.ContainsFunc(*status.Diagnostics, func(d ringadmin.Diagnostic) bool { return d.Kind == problem.RingReplaced.Name })
+		}
+		return err
+	})
+	return replaced
+}
+
 // save saves, reports and prints one snapshot.
 func (p *periodicSave) save(ctx context.Context) error {
+	if p.isReplaced(ctx) {
+		return errReplaced
+	}
 	saved, err := p.series.Save(ctx)
 	if err != nil {
 		return err
@@ -125,8 +145,12 @@ func (p *periodicSave) save(ctx context.Context) error {
 }
 
 // noteClosed says once why the command waits.
-func (p *periodicSave) noteClosed() {
-	if !p.closed {
+func (p *periodicSave) noteClosed(reason error) {
+	switch {
+	case p.closed:
+	case errors.Is(reason, errReplaced):
+		fmt.Fprintln(p.stderr, reason)
+	default:
 		fmt.Fprintln(p.stderr, "the ring is closed for a restore; the next snapshot follows when it opens")
 	}
 	p.closed = true
@@ -162,16 +186,16 @@ func newSnapshotForget(s *streams) *command {
 	c.text = `NAME is a node that had snapshot_dir, or a machine that ran snapshot save -every, as
 status names it. No file is deleted. A schedule that still runs registers again.
 
-With -promotion, a ring that its standby has replaced admits servers again. Stop the
-servers of the promoted ring first, or the data of the two rings diverges.`
+With -promotion, a ring that another has taken over from deletes its marks, and admits
+writers again. Stop those of the other ring first, or the data of the two diverges.`
 	c.maxArgs = 1
-	promotion := c.flags.Bool("promotion", false, "Forget that a standby has replaced this ring")
+	promotion := c.flags.Bool("promotion", false, "Put this ring back into service after another has taken over")
 	a := addConnectionFlags(s, c.flags, defaultTimeout, "Time out after this `DURATION`. Default: "+defaultTimeout.String()).mutating()
 	c.run = func(ctx context.Context, args []string) error {
 		if *promotion == (len(args) == 1) {
 			return usagef("expected either NAME or -promotion\nUsage: %s", c.usageLine())
 		}
-		name, result := backup.PromotionName, "the ring admits servers, and ignores all earlier promotions"
+		name, result := backup.PromotionName, "the ring admits writers, and no mark of an earlier takeover applies"
 		if !*promotion {
 			name, result = args[0], "the ring no longer expects snapshots from "+args[0]
 		}

@@ -51,7 +51,7 @@ func TestLossOfARegion(t *testing.T) {
 	writer.Wait()
 
 	began := time.Now()
-	west.command("snapshot", "restore", "-at", "latest", "-tokens", "-yes", target)
+	west.command("snapshot", "restore", "-at", "latest", "-take-over", "-tokens", "-yes", target)
 	promotion := time.Since(began)
 	next := west.newFleet(west.members()[:1], "")
 	next.takeOver(old)
@@ -64,7 +64,7 @@ func TestLossOfARegion(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, next.ask(next.active(), http.MethodGet, "doomed/secret", nil).Status)
 
 	next.stopAll()
-	west.command("snapshot", "restore", "-at", beforeMistake.Format(time.RFC3339Nano), "-replace", "-no-save", target)
+	west.command("snapshot", "restore", "-at", beforeMistake.Format(time.RFC3339Nano), "-take-over", "-replace", "-no-save", "-yes", target)
 	next.takeOver(old)
 	next.ok(next.active(), http.MethodGet, "doomed/secret", nil)
 	require.Zero(t, next.countInOrder(len(acknowledged)))

@@ -50,6 +50,8 @@ type Chain struct {
 	Recipients func(ctx context.Context) (Recipients, error)
 	// Use calls f with the target, and abandons it if it hangs.
 	Use func(ctx context.Context, f func(Store) error) error
+	// Admit returns an error if the ring must not save now, as when another has replaced it.
+	Admit func(ctx context.Context) error
 	// Report is called with the result of each step.
 	Report func(error)
 
@@ -64,10 +66,6 @@ type Chain struct {
 	// tried is the last head for which this node has begun an increment.
 	tried        head
 	hasRequested bool
-	// succeeded is when the last successful step began, by the wall clock, which also counts while the machine is suspended.
-	succeeded time.Time
-	// looked is when the node last looked for the mark of a promotion.
-	looked time.Time
 }
 
 // nextIncrement is an increment that has been read.
@@ -82,16 +80,12 @@ type nextIncrement struct {
 func (c *Chain) Run(ctx context.Context) {
 	ticks := time.Tick(c.Interval)
 	for {
-		began := time.Now().Round(0)
 		err := c.step(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if isConflict(err) {
 			err = nil // Another node was faster.
-		}
-		if err == nil {
-			c.succeeded = began
 		}
 		c.Report(err)
 		select {
@@ -104,16 +98,17 @@ func (c *Chain) Run(ctx context.Context) {
 
 // step saves an increment if it is this node's turn.
 func (c *Chain) step(ctx context.Context) error {
-	self := c.Ring.Health()
-	if self.Halted {
+	if c.Ring.Health().Halted {
 		return nil
+	}
+	if err := c.Admit(ctx); IsClosed(err) {
+		return nil
+	} else if err != nil {
+		return err
 	}
 	h, err := readHead(ctx, c.Jobs)
 	if err != nil {
 		return fmt.Errorf("read the end of the chain from the ring: %w", err)
-	}
-	if err := c.checkPromotion(ctx, h, self); err != nil {
-		return err
 	}
 	c.quietSteps++
 	if h.index != c.seen {

@@ -23,6 +23,6 @@
 //   - Increments are never compacted. A series deletes those before the oldest snapshot that keeps its own
 //     (chain_prune.go), so the writer never decrypts a file, and keeps no list of increments.
 //
-// Package points merges the files of a point into an ordinary snapshot. promotion.go stops a ring that its standby has
-// replaced.
+// Package points merges the files of a point into an ordinary snapshot. promotion.go tells a ring that another has
+// taken over.
 package backup

@@ -1,204 +1,192 @@
 package backup
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"io"
-	"regexp"
 	"slices"
-	"strings"
-	"time"
-
-	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
 
-// The promotion of a standby leaves a mark among the files of the ring that it replaces. That ring looks for marks when a
-// node starts, after it has been unable to save, and once a minute. A mark stops the ring only if that has saved nothing
-// since. A ring that has kept running reports the other one as its rival instead, so that a drill which has left a mark by
-// mistake causes no outage.
+// A ring is replaced while its target has a mark (mark.go). Each node with a target looks there, and records in the ring
+// what it has found. That tells the other nodes, and keeps the last answer in force while the target is out of reach.
 
 const (
-	markPrefix = "replaced-"
-	// markSeparator follows the time and the optional tag in the name of a mark.
-	markSeparator = "-by-"
-	// maxMarkAhead is how far in the future a mark may be. A later one would stop the ring at any restart until then.
-	maxMarkAhead = 5 * time.Minute
-	// awaySlack is how much longer than two intervals a step may take before the node counts as having been away.
-	awaySlack = 5 * time.Second
 	// promotionJob names the promotionState in the ring.
 	promotionJob = "promotion"
-	// PromotionName stands for a Promotion where the HTTP API expects the name of a schedule to forget.
+	// PromotionName stands for the marks where the HTTP API expects the name of a schedule to forget.
 	PromotionName = "the promotion of a standby"
-	// AliveWithin is the age of its last point below which a ring may still be running.
-	AliveWithin = 2 * Heartbeat
+	// maxMarks bounds each list in the promotionState.
+	maxMarks = 256
 )
 
-var markPattern = regexp.MustCompile(`^` + markPrefix + `.+-\d{8}T\d{6}\.\d{3}Z(-[a-z2-7]+)?` + markSeparator)
-
-// IsMark reports whether a file is the mark of a promotion. The prefix alone could also begin the name of a snapshot.
-func IsMark(name string) bool { return markPattern.MatchString(name) }
-
-// A Promotion is the replacement of a ring by its standby.
-type Promotion struct {
-	// By is the RingLabel of the standby. It is empty if there has been no promotion.
-	By string    `json:"by,omitempty"`
-	At time.Time `json:"at,omitzero"`
-	// tag gives each attempt a mark of its own, which it can remove without affecting another attempt.
-	tag string
-}
-
-// NewPromotion returns the promotion of a standby at this moment. lastSaved is the time of the other ring's last point,
-// which limits the harm of a wrong clock on this machine.
-func NewPromotion(by string, lastSaved time.Time) Promotion {
-	silence := min(max(time.Since(lastSaved), 0), AliveWithin)
-	return Promotion{By: by, At: lastSaved.Add(silence), tag: newTag()}
-}
-
-// MarkName returns the name of the mark for a ring. Only the name matters, so that an operator can create the file.
-func (p Promotion) MarkName(ring string) string {
-	attempt := p.At.UTC().Format(linkLayout)
-	if p.tag != "" {
-		attempt += "-" + p.tag
-	}
-	return markPrefix + ring + "-" + attempt + markSeparator + p.By
-}
-
-// Mark leaves the mark for a ring in its target.
-func (p Promotion) Mark(ctx context.Context, s Store, ring string) error {
-	write := func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "The ring %s has replaced the ring %s, which admits no server when it returns.\n", p.By, ring)
-		return err
-	}
-	return s.Put(ctx, p.MarkName(ring), true, write, func(io.Reader) error { return nil })
-}
-
-// A mark is a promotion as its target has it.
-type mark struct {
-	Promotion
-	// id is a hash of the file's name, which a copy of the target keeps.
-	id string
-	// stored is when the target stored the mark, and no earlier than At. All promotions that replace a silent ring have the
-	// same At, so only this shows which of them followed a dismissal.
-	stored time.Time
-}
-
-// listMarks returns the marks for a ring, oldest first.
-func listMarks(ctx context.Context, s Store, ring string) (found []mark, _ error) {
-	prefix := markPrefix + ring + "-"
-	files, err := s.List(ctx, prefix)
-	for _, f := range files {
-		attempt, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
-		stamp, _, _ := strings.Cut(attempt, "-")
-		at, invalid := time.Parse(linkLayout, stamp) // The mark of a ring with a longer name fails here.
-		if invalid != nil || by == "" || time.Until(at) >= maxMarkAhead {
-			continue
-		}
-		m := mark{By: clip(by), At: at, id: shortHash(f.Name), stored: at}
-		if f.Modified.After(at) && time.Until(f.Modified) < maxMarkAhead {
-			m.stored = f.Modified
-		}
-		found = append(found, m)
-	}
-	slices.SortFunc(found, func(a, b mark) int { return cmp.Or(a.At.Compare(b.At), a.stored.Compare(b.stored)) })
-	return found, err
-}
-
-// promotionState is what a ring knows about its replacement.
+// promotionState is what a ring knows about its marks.
 type promotionState struct {
-	Promotion
-	// Rival is a promotion that the ring has run through, and that therefore never stops it.
-	Rival Promotion `json:"rival,omitzero"`
-	// Dismissed is the time up to which marks do not count, because the operator has put the ring back into service.
-	Dismissed time.Time `json:"dismissed,omitzero"`
-	// Seen has the ID of each mark that the ring has found. A mark counts only once, whatever happens to its file's time.
-	Seen []string `json:"seen,omitempty"`
+	// By is the RingLabel of the ring that has replaced this one, or empty.
+	By string `json:"by,omitempty"`
+	// Found has the marks that By rests on.
+	Found []foundMark `json:"found,omitempty"`
+	// Forgotten has the IDs of the latest marks that no longer count. A node deletes those that it still finds.
+	Forgotten []string `json:"seen,omitempty"`
+	verdicts
+
+	index uint64
 }
 
-// ReadPromotion returns the promotion that has replaced a ring, or zero.
-func ReadPromotion(ctx context.Context, jobs Jobs) (Promotion, error) {
-	var s promotionState
-	_, err := readJob(ctx, jobs, promotionJob, &s)
-	return s.Promotion, err
+// A foundMark is the ID of a mark, and a hash of the place that has it.
+type foundMark struct {
+	ID    string `json:"id"`
+	Place string `json:"place"`
 }
 
-// ReadRival returns the promotion that a ring has run through, or zero.
-func ReadRival(ctx context.Context, jobs Jobs) (Promotion, error) {
-	var s promotionState
-	_, err := readJob(ctx, jobs, promotionJob, &s)
-	return s.Rival, err
+func readPromotion(ctx context.Context, jobs Jobs) (s promotionState, err error) {
+	s.index, err = readJob(ctx, jobs, promotionJob, &s)
+	return s, err
 }
 
-// DismissPromotions makes a ring ignore the promotions so far.
-func DismissPromotions(ctx context.Context, jobs Jobs) error {
-	return changePromotion(ctx, jobs, func(s *promotionState) bool {
-		*s = promotionState{Dismissed: time.Now(), Seen: s.Seen}
-		return true
+// ReadPromotion returns the RingLabel of the ring that has replaced this one, or "". The index changes with the ring's
+// record of its marks.
+func ReadPromotion(ctx context.Context, jobs Jobs) (by string, index uint64, _ error) {
+	s, err := readPromotion(ctx, jobs)
+	return s.By, s.index, err
+}
+
+// ForgetPromotion puts a replaced ring back into service, and reports whether it was replaced. It needs no target, because
+// the next MarkFinder.Look deletes the files.
+func ForgetPromotion(ctx context.Context, jobs Jobs) (wasReplaced bool, _ error) {
+	err := changePromotion(ctx, jobs, func(s *promotionState) (bool, error) {
+		wasReplaced = s.By != ""
+		for _, m := range s.Found {
+			if !slices.Contains(s.Forgotten, m.ID) {
+				s.Forgotten = append(s.Forgotten, m.ID)
+			}
+		}
+		s.Forgotten = s.Forgotten[max(0, len(s.Forgotten)-maxMarks):]
+		changed := wasReplaced || s.Rival != nil
+		s.By, s.Found, s.Rival = "", nil, nil
+		return changed, nil
 	})
+	return wasReplaced, err
 }
 
-func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState) (changed bool)) error {
+func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState) (changed bool, _ error)) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for try := 1; ; try++ {
-		var s promotionState
-		index, err := readJob(ctx, jobs, promotionJob, &s)
-		if err != nil || !edit(&s) {
+		s, err := readPromotion(ctx, jobs)
+		if err != nil {
 			return err
 		}
-		err = writeJob(ctx, jobs, promotionJob, s, index)
+		if changed, err := edit(&s); err != nil || !changed {
+			return err
+		}
+		err = writeJob(ctx, jobs, promotionJob, s, s.index)
 		if !isConflict(err) || try == maxSwaps {
 			return err
 		}
 	}
 }
 
-// checkPromotion looks for a mark if that is due, and records it in the ring. After the node has been away, it must succeed
-// before the chain moves, because the ring would then only have a rival.
-func (c *Chain) checkPromotion(ctx context.Context, h head, self *ringadmin.Status) error {
-	wasAway := time.Since(c.succeeded) > 2*c.Interval+awaySlack
-	isWatching := h.Base == "" || h.Writer == c.Node // A chain that has ended has no writer.
-	isDue := wasAway || isWatching && time.Since(c.looked) > Heartbeat
-	if !isDue || h.Through.IsZero() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	var found []mark // An abandoned call may set it at any time.
-	err := c.Use(ctx, func(s Store) (err error) {
-		found, err = listMarks(ctx, s, RingLabel(self.RingID, self.RingName))
-		return err
+// MarkFinder looks for a ring's marks in the target of one node.
+type MarkFinder struct {
+	Jobs Jobs
+	// Node is the name of this node, and Ring the RingLabel of its ring.
+	Node, Ring string
+	Store      Store
+}
+
+// ErrMarkStays means that a look has succeeded, except that it could not delete a mark that no longer counts.
+var ErrMarkStays = errors.New("a mark that no longer counts could not be deleted")
+
+// Look makes the ring's record agree with the target, and deletes the marks that no longer count.
+func (f MarkFinder) Look(ctx context.Context) error {
+	var spent []mark
+	// The listing follows the read of the record, so that a stale listing cannot be written over a newer one.
+	err := changePromotion(ctx, f.Jobs, func(s *promotionState) (changed bool, err error) {
+		var valid []mark
+		if valid, spent, err = f.sortMarks(ctx, s); err != nil {
+			return false, err
+		}
+		return f.record(ctx, s, valid)
 	})
 	if err != nil {
 		return err
 	}
-	if len(found) > 0 {
-		err := changePromotion(ctx, c.Jobs, func(s *promotionState) (changed bool) {
-			for _, m := range found {
-				if !slices.Contains(s.Seen, m.id) {
-					hasStopped := wasAway && !m.At.Before(h.Through)
-					s.record(m, hasStopped)
-					changed = true
-				}
-			}
-			return changed
-		})
-		if err != nil { // Not wrapped, because Run would take a conflict for success.
-			return fmt.Errorf("record in the ring that %s has been promoted: %v", found[len(found)-1].By, err)
+	for _, m := range spent {
+		if err := f.Store.Remove(ctx, m.Name); err != nil {
+			return fmt.Errorf("%w: %w", ErrMarkStays, err)
 		}
 	}
-	c.looked = time.Now()
 	return nil
 }
 
-// record adds a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
-func (s *promotionState) record(m mark, hasStopped bool) {
-	s.Seen = append(s.Seen, m.id)
-	counts := m.stored.After(s.Dismissed)
-	switch {
-	case counts && hasStopped:
-		s.Promotion = m.Promotion
-	case counts && s.By == "":
-		s.Rival = m.Promotion
+// sortMarks lists the marks, and separates those that count from the others.
+func (f MarkFinder) sortMarks(ctx context.Context, s *promotionState) (valid, spent []mark, _ error) {
+	all, err := listMarks(ctx, f.Store, f.Ring)
+	if err != nil || len(all) == 0 {
+		return nil, nil, err
 	}
+	h, err := readHead(ctx, f.Jobs)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, m := range all {
+		if s.counts(m, !h.Through.IsZero()) {
+			valid = append(valid, m)
+		} else {
+			spent = append(spent, m)
+		}
+	}
+	return valid, spent, nil
+}
+
+// counts reports whether a mark stops the ring.
+func (s *promotionState) counts(m mark, hasIncrements bool) bool {
+	switch {
+	case slices.ContainsFunc(s.Found, func(found foundMark) bool { return found.ID == m.id() }):
+		return true
+	case slices.Contains(s.Forgotten, m.id()):
+		return s.upholds(m)
+	}
+	return !s.hasOutlived(m, hasIncrements)
+}
+
+// record replaces what the ring knows about the marks in this target.
+func (f MarkFinder) record(ctx context.Context, s *promotionState, valid []mark) (changed bool, _ error) {
+	place := f.place()
+	found := slices.DeleteFunc(slices.Clone(s.Found), func(old foundMark) bool {
+		return old.Place == place && !slices.ContainsFunc(valid, func(m mark) bool { return m.id() == old.ID })
+	})
+	for _, m := range valid {
+		if next := (foundMark{m.id(), place}); !slices.Contains(found, next) && len(found) < maxMarks {
+			found, s.By = append(found, next), m.by
+		}
+	}
+	if slices.Equal(found, s.Found) {
+		return false, nil
+	}
+	if len(valid) == 0 {
+		if isEmpty, err := f.isEmpty(ctx); isEmpty || err != nil { // Its volume may not be mounted.
+			return false, err
+		}
+	}
+	if s.Found = found; len(found) == 0 {
+		s.By = ""
+	}
+	return true, nil
+}
+
+// place identifies the target. A bucket is the same at every node, but each may have its own directory at the same path.
+func (f MarkFinder) place() string {
+	location := f.Store.Path("")
+	if IsURL(location) {
+		return shortHash(location)
+	}
+	return shortHash(f.Node + " " + location)
+}
+
+func (f MarkFinder) isEmpty(ctx context.Context) (bool, error) {
+	for _, err := range f.Store.Range(ctx, "", "") {
+		return false, err
+	}
+	return true, nil
 }

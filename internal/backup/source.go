@@ -17,13 +17,13 @@ import (
 // Source takes a snapshot, and lets use read it.
 type Source func(ctx context.Context, use func(context.Context, io.Reader) error) error
 
-// IsClosed reports whether a call has failed because a restore has closed the ring. That may last for any time, and
-// is no fault of a schedule. Only the text sets these errors apart in the HTTP API.
+// IsClosed reports whether a call has failed because a restore has closed the ring, or another ring has replaced it.
+// That may last for any time, and is no fault of a schedule. Only the text sets these errors apart in the HTTP API.
 func IsClosed(err error) bool {
 	if backend.CodeOf(err) != backend.NotReady {
 		return false
 	}
-	return phrase.In(err, phrase.RingClosed) || phrase.In(err, phrase.RestoreTookOver)
+	return phrase.In(err, phrase.RingClosed) || phrase.In(err, phrase.RestoreTookOver) || phrase.In(err, phrase.RingReplaced)
 }
 
 // Node is a node in this process.

@@ -183,11 +183,8 @@ var (
 	IncrementFailing = define("increment_failing", warning, "backups.md#save-increments",
 		"Increments fail or wait for a snapshot, but none is overdue yet.", "Correct the error in the message, if it lasts.")
 	RingReplaced = define("ring_replaced", problem, "standby.md#when-the-lost-region-returns",
-		"A standby ring was promoted while this ring was down or cut off. This ring admits no Vault or OpenBao server.",
-		"Make it the standby ring of the promoted one. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
-	StandbyPromoted = define("standby_promoted", problem, "standby.md#when-the-lost-region-returns",
-		"A standby ring was promoted while this ring kept running, so servers may be active on both.",
-		"Stop the servers of one ring. If this one stays in service, run chord-plugin snapshot forget -promotion.")
+		"Another ring has taken over. This ring admits no writer, and saves nothing.",
+		"Make it the standby ring of that one. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",
 		"Copy the files off the machines regularly, or set snapshot_dir to a bucket.")

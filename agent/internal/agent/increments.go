@@ -18,16 +18,9 @@ func (c *Config) checkIncrements() error {
 // newChain returns the node's part in the ring's increments. It has a target of its own, so that increments go on
 // while a snapshot is being saved.
 func (s *snapshotSaver) newChain() *backup.Chain {
-	target := &backupTarget{location: s.target.location, dataDir: s.target.dataDir, openBucket: s.target.openBucket}
 	return &backup.Chain{
 		Ring: s.node.Instance, Jobs: s.node.backups.Jobs, Node: s.entry.Name, Interval: s.increment,
-		Recipients: s.recipients, Use: target.use,
-		Report: func(err error) {
-			s.node.backups.SetIncrementError(err)
-			if err == nil {
-				s.node.endFirstLook()
-			}
-		},
+		Recipients: s.recipients, Use: s.target.clone().use, Admit: s.node.admitSave, Report: s.node.backups.SetIncrementError,
 	}
 }
 
@@ -38,6 +31,10 @@ func (s *snapshotSaver) recipients(ctx context.Context) (backup.Recipients, erro
 
 // saveTo saves a snapshot. If any node saves increments, they continue from it.
 func (s *snapshotSaver) saveTo(ctx context.Context, store backup.Store) (backup.Saved, error) {
+	_ = s.node.lookForMarks(ctx, 0) // If the target is at fault, the save says so.
+	if err := s.node.replacement.refusal(); err != nil {
+		return backup.Saved{}, err
+	}
 	_ = s.node.backups.Update(ctx, nil) // The last copy of the list is only seconds old.
 	terms, err := s.node.backups.Terms(ctx, s.terms)
 	if err != nil {

@@ -77,9 +77,7 @@ type Node struct {
 	schedule     atomic.Pointer[backup.Schedule]
 	backupTarget atomic.Pointer[backupTarget]
 	backups      backup.Registry
-	// firstLook ends once the node has looked for the promotion of a standby, or need not.
-	firstLook    context.Context
-	endFirstLook context.CancelFunc
+	replacement  *replacement
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
 	hostClusters atomic.Pointer[[]ringadmin.HostCluster]
@@ -101,10 +99,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.logWriter, n.metrics, n.environmentVersion = c.LogWriter, m, c.environmentVersion()
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.firstLook, n.endFirstLook = context.WithCancel(n.ctx)
-	if c.snapshotIncrement == 0 {
-		n.endFirstLook()
-	}
+	n.replacement = newReplacement(n.ctx)
 	n.audit.open(c.auditLog)
 	defer func() {
 		if err != nil {
@@ -143,6 +138,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		conf.HTTPAddr = c.advertisedHTTP(n.httpAddr)
 	}
 	conf.Logger, conf.Metrics, conf.Version = logger, m.all, version
+	conf.AdmitWrite = n.admitWrite
 	changed := make(chan struct{}, 1)
 	conf.MembersChanged = func() {
 		select {

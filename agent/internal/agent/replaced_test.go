@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,102 +9,126 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
-func TestReplacedRingAdmitsNoServer(t *testing.T) {
-	target, ctx := t.TempDir(), t.Context()
-	settings := map[string]string{
-		"data_dir": t.TempDir(), "memory": "false", "snapshot_dir": target, "snapshot_interval": "2s", "snapshot_increment": "1s",
-	}
-	n := openEmbedded(t, settings)
-	_, err := n.Put(ctx, hostkeys.Keyring, nil, backend.PutOptions{})
-	require.NoError(t, err)
-	session, err := n.CreateSession(ctx, backend.SessionOptions{TTL: time.Hour, LockDelay: backend.NoLockDelay})
-	require.NoError(t, err)
-	acquire := []backend.TxnOp{{Verb: backend.VerbLock, Key: hostkeys.ActiveLock, Session: session.ID}}
-	_, err = n.Txn(ctx, acquire)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		increments := n.Health().Increments
-		return increments != nil && !increments.Through.IsZero()
-	}, time.Minute, 10*time.Millisecond)
-	ring := backup.RingLabel(n.Health().RingID, "")
-	require.NoError(t, n.Close())
+// markRing leaves the mark of a takeover, and returns its path.
+func markRing(t *testing.T, target, ringID string) string {
+	dir, name := backup.NewDirectory(target), backup.NewMarkName(backup.RingLabel(ringID, ""), "west")
+	require.NoError(t, backup.PutMark(t.Context(), dir, name))
+	return dir.Path(name)
+}
 
-	require.NoError(t, backup.NewPromotion("west", time.Now()).Mark(ctx, backup.NewDirectory(target), ring))
-	n = openEmbedded(t, settings)
-	awaitNotice(t, n, "the ring west has replaced this one", true)
+func putKey(t *testing.T, n *Node) error {
+	_, err := n.ForHost().Put(t.Context(), "app/key", []byte("v"), backend.PutOptions{})
+	return err
+}
+
+func TestRingThatReturnsAfterATakeoverAdmitsNoWriter(t *testing.T) {
+	for _, increment := range []string{"1s", ""} {
+		t.Run("increment="+increment, func(t *testing.T) {
+			target, ctx := t.TempDir(), t.Context()
+			settings := map[string]string{"data_dir": t.TempDir(), "memory": "false", "snapshot_dir": target, "snapshot_interval": "2s"}
+			if increment != "" {
+				settings["snapshot_increment"] = increment
+			}
+			n := openEmbedded(t, settings)
+			require.NoError(t, putKey(t, n))
+			ringID := n.Health().RingID
+			require.NoError(t, n.Close())
+
+			mark := markRing(t, target, ringID)
+			n = openEmbedded(t, settings)
+			require.ErrorContains(t, putKey(t, n), "the ring west has replaced this one", "the very first write")
+			awaitNotice(t, n, "the ring west has replaced this one", true)
+			require.True(t, backup.IsClosed(n.admitSave(ctx)))
+			_, err := (&snapshotSaver{node: n}).saveTo(ctx, nil)
+			require.True(t, backup.IsClosed(err), err)
+
+			_, _, err = n.RestoreWithRecords(ctx, ringadmin.RestoreOptions{Replace: true}, noEntries, nil)
+			require.NoError(t, err)
+			require.ErrorContains(t, putKey(t, n), "has replaced this one", "after a restore in place")
+
+			require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
+			require.NoError(t, putKey(t, n))
+			require.NoFileExists(t, mark)
+			awaitNotice(t, n, "has replaced this one", false)
+		})
+	}
+}
+
+func noEntries(func(*backend.Entry) error) error { return nil }
+
+func TestRingThatRunsThroughATakeoverStops(t *testing.T) {
+	target, ctx := t.TempDir(), t.Context()
+	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
+	host := n.ForHost()
+	require.NoError(t, putKey(t, n))
+	newSession := func() (*backend.Session, error) {
+		return host.CreateSession(ctx, backend.SessionOptions{TTL: time.Hour, LockDelay: backend.NoLockDelay})
+	}
+	server, err := newSession()
+	require.NoError(t, err)
+	_, err = host.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbLock, Key: hostkeys.ActiveLock, Session: server.ID}})
+	require.NoError(t, err)
+	worker, err := newSession()
+	require.NoError(t, err)
+	tx, err := host.Begin(ctx, backend.TxOptions{})
+	require.NoError(t, err)
+	require.NoError(t, tx.Put(ctx, "app/key", nil, backend.PutOptions{}))
+
+	markRing(t, target, n.Health().RingID)
+	require.NoError(t, n.lookForMarks(ctx, 0))
+
+	lock := backend.LockOptions{Key: "app/lock"}
+	acquire := []backend.TxnOp{{Verb: backend.VerbLock, Key: lock.Key, Session: worker.ID}}
+	for name, try := range map[string]func() (any, error){
+		"Put":           func() (any, error) { return nil, putKey(t, n) },
+		"Delete":        func() (any, error) { return nil, host.Delete(ctx, "app/key", backend.DeleteOptions{}) },
+		"Pop":           func() (any, error) { return host.Pop(ctx, "app/key") },
+		"PopItem":       func() (any, error) { return host.PopItem(ctx) },
+		"Txn":           func() (any, error) { return host.Txn(ctx, acquire) },
+		"TxnWithin":     func() (any, error) { return n.TxnWithin(ctx, acquire, 1<<20) },
+		"Commit":        func() (any, error) { return nil, tx.Commit(ctx) },
+		"Fence":         func() (any, error) { return nil, host.Fence(ctx, backend.Fence{Key: lock.Key, Token: 1}) },
+		"DropFence":     func() (any, error) { return host.DropFence(ctx, lock.Key) },
+		"Lock":          func() (any, error) { return host.Lock(ctx, lock) },
+		"TryLock":       func() (any, error) { return host.TryLock(ctx, lock) },
+		"CreateSession": func() (any, error) { return newSession() },
+		"RenewSession":  func() (any, error) { return host.RenewSession(ctx, worker.ID) },
+	} {
+		_, err := try()
+		require.ErrorIs(t, err, backend.ErrNotReady, name)
+		require.ErrorContains(t, err, "has replaced this one", name)
+	}
+	_, err = host.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbGet, Key: "app/key"}})
+	require.NoError(t, err, "reads go on")
 	require.Eventually(t, func() bool {
 		lock, err := n.Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
 		return err == nil && lock.Session == ""
 	}, time.Minute, 10*time.Millisecond, "the active server keeps its lock")
-
-	server := backend.LockOptions{Key: "vault/" + hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: time.Hour}}
-	for name, try := range map[string]func() (any, error){
-		"Txn":       func() (any, error) { return n.ForHost().Txn(ctx, acquire) },
-		"TxnWithin": func() (any, error) { return n.TxnWithin(ctx, acquire, 1<<20) },
-		"Lock":      func() (any, error) { return n.ForHost().Lock(ctx, server) },
-		"TryLock":   func() (any, error) { return n.ForHost().TryLock(ctx, server) },
-	} {
-		_, err := try()
-		require.ErrorIs(t, err, backend.ErrNotReady, name)
-	}
-	requireLock := func(opts backend.LockOptions) {
-		lock, err := n.Lock(ctx, opts)
-		require.NoError(t, err)
-		require.NoError(t, lock.Unlock(context.Background()))
-	}
-	requireLock(backend.LockOptions{Key: "app/encore/lock", Own: server.Own})
-
-	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
-	requireLock(server)
-	awaitNotice(t, n, "has replaced this one", false)
-
-	// The operator may also dismiss a mark before the ring can find it.
-	unseen := backup.Promotion{By: "north", At: time.Now()}
-	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
-	require.NoError(t, n.Close())
-	require.NoError(t, unseen.Mark(ctx, backup.NewDirectory(target), ring))
-	require.NoError(t, os.Chtimes(filepath.Join(target, unseen.MarkName(ring)), unseen.At, unseen.At))
-	n = openEmbedded(t, settings)
-	opened := time.Now()
-	require.Eventually(t, func() bool { // The ring looks for marks before it saves.
-		increments := n.Health().Increments
-		_, err := n.Put(ctx, "changed", nil, backend.PutOptions{})
-		return err == nil && increments != nil && increments.Through.After(opened)
-	}, time.Minute, 10*time.Millisecond)
-	for _, read := range []func(context.Context, backup.Jobs) (backup.Promotion, error){backup.ReadPromotion, backup.ReadRival} {
-		promotion, err := read(ctx, n)
-		require.NoError(t, err)
-		require.Zero(t, promotion)
-	}
 }
 
-// A ring that has saved since a mark was made is not stopped, but its operator must learn of the other ring.
-func TestRingThatRanThroughAPromotionReportsIt(t *testing.T) {
-	target, ctx := t.TempDir(), t.Context()
-	settings := map[string]string{
-		"data_dir": t.TempDir(), "memory": "false", "snapshot_dir": target, "snapshot_interval": "2s", "snapshot_increment": "1s",
-	}
-	n := openEmbedded(t, settings)
-	promotion := backup.NewPromotion("west", time.Now())
-	_, err := n.Put(ctx, hostkeys.Keyring, nil, backend.PutOptions{})
-	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		increments := n.Health().Increments
-		return increments != nil && increments.Through.After(promotion.At.Add(time.Second))
-	}, time.Minute, 10*time.Millisecond)
-	require.NoError(t, promotion.Mark(ctx, backup.NewDirectory(target), backup.RingLabel(n.Health().RingID, "")))
-	require.NoError(t, n.Close())
+func TestForgetCoversAMarkThatTheRingHasNotFound(t *testing.T) {
+	target := t.TempDir()
+	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
+	require.NoError(t, putKey(t, n))
+	mark := markRing(t, target, n.Health().RingID)
+	require.NoError(t, n.ForgetSnapshotSchedule(t.Context(), backup.PromotionName, ""))
+	require.NoFileExists(t, mark)
+	require.NoError(t, putKey(t, n))
 
-	n = openEmbedded(t, settings)
-	awaitNotice(t, n, "servers may be active on both", true)
-	_, err = n.Lock(ctx, backend.LockOptions{Key: hostkeys.ActiveLock})
-	require.NoError(t, err)
-	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
-	awaitNotice(t, n, "servers may be active on both", false)
+	blind := openEmbedded(t, nil)
+	require.NoError(t, putKey(t, blind))
+	require.ErrorContains(t, blind.ForgetSnapshotSchedule(t.Context(), backup.PromotionName, ""), "cannot look for one")
+}
+
+func TestUnusableTargetStopsNoWriter(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, putKey(t, openEmbedded(t, map[string]string{"snapshot_dir": filepath.Join(file, "below")})))
 }
 
 func TestBucketKeepsAMonthByDefault(t *testing.T) {

@@ -145,7 +145,7 @@ func (s *snapshotSaver) report(ctx context.Context, result error, drop func(ring
 // scheduleSnapshots watches the ring's snapshots until the node is closed, and takes part in saving them
 // unless s is nil.
 func (n *Node) scheduleSnapshots(s *snapshotSaver) {
-	loops := []func(context.Context){n.backups.Run, n.followPromotion}
+	loops := []func(context.Context){n.backups.Run, n.followMarks}
 	if s != nil {
 		s.node, s.entry.Name, s.series.Source = n, n.backups.Node, backup.SourceOf(n)
 		s.series.Ledger = &backup.Ledger{Jobs: n.backups.Jobs, Job: backup.NodeLedger, Writer: s.entry.Name}
@@ -157,6 +157,7 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 		}
 		n.schedule.Store(schedule)
 		n.backupTarget.Store(s.target)
+		n.replacement.target.Store(s.target.clone())
 		loops = append(loops, schedule.Run)
 		if s.increment > 0 {
 			loops = append(loops, s.chain.Run)
@@ -177,7 +178,7 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 func (n *Node) diagnoseSnapshots() []problem.Problem {
 	schedules := n.backups.Schedules()
 	all := append(backup.Diagnose(schedules), backup.DiagnoseIncrements(n.backups.Increments())...)
-	if len(all) > 0 && n.Instance.Health().Standby != nil {
+	if len(all) > 0 && (n.replacement.refusal() != nil || n.Instance.Health().Standby != nil) { // Neither saves.
 		all = backup.DiagnoseTargets(schedules)
 	}
 	all = append(all, backup.DiagnoseTerms(schedules)...)
@@ -223,20 +224,22 @@ func (n *Node) SwapSnapshotScheduleState(ctx context.Context, name string, state
 	return n.backups.Jobs.SwapJobState(ctx, name, state, index)
 }
 
-// RestoreWithRecords also makes a snapshot due, and dismisses any promotion, before the ring serves again.
+// RestoreWithRecords also makes a snapshot due before the ring serves again. A ring that becomes a standby no longer counts
+// as replaced.
 func (n *Node) RestoreWithRecords(ctx context.Context, opts ringadmin.RestoreOptions,
 	entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error,
 ) (keys int, missed []string, err error) {
-	return n.Instance.RestoreWithRecords(ctx, opts, entries, func(ctx context.Context) error {
+	keys, missed, err = n.Instance.RestoreWithRecords(ctx, opts, entries, func(ctx context.Context) error {
 		if err := backup.MarkRestore(ctx, n); err != nil { // no reason to leave the ring halted
 			n.log.Warn("the restore could not make a scheduled snapshot due; save one yourself", "error", err)
-		}
-		if err := backup.DismissPromotions(ctx, n); err != nil {
-			n.log.Warn("the restore could not dismiss earlier promotions; check the ring's status", "error", err)
 		}
 		if records == nil {
 			return nil
 		}
 		return records(ctx)
 	})
+	if err == nil && opts.Hold != "" {
+		_ = n.forgetPromotion(ctx) // Each update of the standby tries again, and so does its takeover.
+	}
+	return keys, missed, err
 }

@@ -32,6 +32,11 @@ type backupTarget struct {
 	besideData atomic.Bool
 }
 
+// clone returns the same target for another goroutine.
+func (t *backupTarget) clone() *backupTarget {
+	return &backupTarget{location: t.location, dataDir: t.dataDir, openBucket: t.openBucket}
+}
+
 // use calls f with the open store.
 func (t *backupTarget) use(ctx context.Context, f func(backup.Store) error) error {
 	if err := t.open(ctx); err != nil {

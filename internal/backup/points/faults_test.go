@@ -143,28 +143,3 @@ func TestCopyWithTwoSnapshotsIsNotTakenForTheRing(t *testing.T) {
 		require.ErrorContains(t, s.restore(&replica{}, time.Time{}), "two copies of the ring")
 	})
 }
-
-func TestRingWhoseChainHasEndedLearnsOfAPromotion(t *testing.T) {
-	for name, isCutOff := range map[string]bool{"it is cut off": true, "it runs through a drill": false} {
-		t.Run(name, func(t *testing.T) {
-			withNewSite(t, func(t *testing.T, s *site) {
-				f := &faultyStore{Store: s.dir}
-				stop := s.start("a", f)
-				s.work(70 * time.Second)
-				f.refusesSnapshots.Store(true)
-				s.breakFeed()
-				s.wait(testInterval)
-				f.isDown.Store(isCutOff)
-				s.wait(5 * time.Minute)
-				s.promoteStandby()
-				f.isDown.Store(false)
-				s.wait(2 * time.Minute)
-				stop()
-				s.start("a", f)
-				p, err := backup.ReadPromotion(t.Context(), &s.jobs)
-				require.NoError(t, err)
-				require.Equal(t, isCutOff, p.By == "west")
-			})
-		})
-	}
-}

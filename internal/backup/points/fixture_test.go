@@ -80,6 +80,7 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	registry.SetOwn(ringadmin.SnapshotSchedule{Name: name, IntervalSeconds: snapshotInterval.Seconds(), IncrementSeconds: testInterval.Seconds()})
 	s.registry = registry
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
+	chain.Admit = func(context.Context) error { return nil }
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
 	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: s.keep, KeepDays: s.keepDays}
 	series.Recipients = s.recipients

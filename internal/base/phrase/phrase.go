@@ -9,6 +9,8 @@ import "strings"
 const (
 	// RingClosed refuses a call during a restore or a forced removal, and at a standby ring.
 	RingClosed = "the ring serves nothing"
+	// RingReplaced refuses a write or a scheduled snapshot after another ring has taken over.
+	RingReplaced = "has replaced this one"
 	// RestoreTookOver ends a call that was in progress when a restore began.
 	RestoreTookOver = "took over the ring"
 	// TooManyViews is a member's refusal to pause for a snapshot.

@@ -12,6 +12,7 @@ import (
 func TestPhrasesAreStable(t *testing.T) {
 	for current, released := range map[string]string{
 		RingClosed:       "the ring serves nothing",
+		RingReplaced:     "has replaced this one",
 		RestoreTookOver:  "took over the ring",
 		TooManyViews:     "this member has too many open views for other snapshots or listings; try again later",
 		NothingChanged:   "nothing was changed",

@@ -76,7 +76,7 @@ func (b *bench) run(ctx context.Context, out io.Writer, target string) error {
 		if err := measure(out, fmt.Sprintf("restore of %d keys and %d increments", b.keys, b.increments), load); err != nil {
 			return err
 		}
-		return measure(out, fmt.Sprintf("promotion with %d more increments", lag), restore("-at", "latest", "-yes"))
+		return measure(out, fmt.Sprintf("promotion with %d more increments", lag), restore("-at", "latest", "-take-over", "-yes"))
 	})
 }
 

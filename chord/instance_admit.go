@@ -1,0 +1,57 @@
+package chord
+
+import (
+	"context"
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// admitWrite asks Config.AdmitWrite.
+func (i *Instance) admitWrite(ctx context.Context) error {
+	if i.admit == nil {
+		return nil
+	}
+	return i.admit(ctx)
+}
+
+// withWritingNode is withBoundNode for a host's request that changes the ring.
+func withWritingNode[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (none R, _ error) {
+	if err := i.admitWrite(ctx); err != nil {
+		return none, err
+	}
+	return withBoundNode(ctx, i, f)
+}
+
+// withTxnNode is withWritingNode or withBoundNode, depending on the operations of a transaction.
+func withTxnNode(
+	ctx context.Context, i *Instance, ops []backend.TxnOp, f func(context.Context, *Node) (*backend.TxnResult, error),
+) (*backend.TxnResult, error) {
+	if slices.ContainsFunc(ops, mayWrite) {
+		return withWritingNode(ctx, i, f)
+	}
+	return withBoundNode(ctx, i, f)
+}
+
+func mayWrite(op backend.TxnOp) bool {
+	switch op.Verb {
+	case backend.VerbGet, backend.VerbGetOrEmpty, backend.VerbGetTree,
+		backend.VerbCheckIndex, backend.VerbCheckNotExists, backend.VerbCheckSession:
+		return false
+	}
+	return true
+}
+
+// An admittedTx is a transaction that may write. It is admitted when it commits, which can be minutes after its start.
+type admittedTx struct {
+	backend.Tx
+	instance *Instance
+}
+
+func (t admittedTx) Commit(ctx context.Context) error {
+	if err := t.instance.admitWrite(ctx); err != nil {
+		_ = t.Tx.Rollback(ctx) // A failed commit ends the transaction too.
+		return err
+	}
+	return t.Tx.Commit(ctx)
+}
