@@ -1,177 +1,113 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
-	"sync"
+	"maps"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
-const (
-	// maxSessionsSearched is the number of sessions that are searched for a lock under another prefix.
-	maxSessionsSearched = 32
-	// hostSearchTimeout is the longest that the search delays a command.
-	hostSearchTimeout = 3 * time.Second
-)
+// A command that changes the keys of an active Vault or OpenBao server needs a confirmation, and afterward ends that
+// server's term.
+
+// hostSearchTimeout is the longest that the search for such servers delays a command.
+const hostSearchTimeout = 3 * time.Second
 
 const yesUsage = "Do not ask for confirmation if a Vault or OpenBao server is active"
 
+// activeHostHelp is a paragraph for those commands.
+const activeHostHelp = `A change to the keys of an active Vault or OpenBao server needs a confirmation or -yes.
+That server then steps down, so that its successor reads the new values.`
+
 // activeHostWarning is formatted with the locks that are held.
 const activeHostWarning = `warning: a Vault or OpenBao server is active: a session holds %s
-Unsealed servers keep the old data and encryption keys in memory. They can serve that data,
-and write entries that other servers cannot decrypt. Seal all servers first (see "Seal all
-servers" in docs/operations.md). If this command goes ahead, restart every server as soon as
-it has finished, and only then unseal them.
+It steps down once its keys have been changed. Until then, it can serve the old data, and write
+over the new. To avoid that, seal all servers first (see "Seal all servers" in docs/operations.md).
 `
 
 const uncheckedHostWarning = `warning: the ring did not say in time whether a Vault or OpenBao server is active
-If any is unsealed, restart every server as soon as this command has finished.
+If this command changes the keys of one, restart that server afterward.
 `
 
-// everyPrefix is the argument of confirmUnderHost for a command that changes all keys.
-func everyPrefix(string) bool { return true }
-
-// confirmUnderHost warns if a command is about to change the keys of an active Vault or OpenBao server. changes
-// reports whether it changes a key under a prefix. A user at a terminal must then confirm, unless yes is set.
-// Only that answer can stop the command, because a restore must also work in a ring that answers nothing else.
-func (a *clientFlags) confirmUnderHost(
-	ctx context.Context, agent *httpapi.Client, yes bool, changes func(prefix string) bool,
-) error {
-	active, err := a.warnOfHost(ctx, agent, changes)
-	if !active {
-		return err
-	}
-	return a.confirmAtTerminal(ctx, yes)
+// A hostGuard protects the active servers from one command.
+type hostGuard struct {
+	*clientFlags
+	agent *httpapi.Client
+	yes   bool
+	// change is nil until the command may go ahead. terms are those that it has found by then.
+	change *activeserver.Change
+	terms  activeserver.Terms
 }
 
-// confirmGoingBack is confirmUnderHost, except that a command with -at must be confirmed if it finds an active server.
-// In a pod its key occupies standard input, so nobody can be asked. Without -at, earlier scripts rely on its going ahead.
-func (a *clientFlags) confirmGoingBack(
-	ctx context.Context, agent *httpapi.Client, at string, yes bool, changes func(prefix string) bool,
-) error {
-	if at == "" {
-		return a.confirmUnderHost(ctx, agent, yes, changes)
-	}
-	active, err := a.warnOfHost(ctx, agent, changes)
-	if !active {
-		return err
-	}
-	return a.requireConfirmation(ctx, yes)
+func (a *clientFlags) newHostGuard(agent *httpapi.Client, yes bool) *hostGuard {
+	return &hostGuard{clientFlags: a, agent: agent, yes: yes}
 }
 
-// warnOfHost prints the warning of confirmUnderHost, and reports whether a server is known to be active.
-func (a *clientFlags) warnOfHost(ctx context.Context, agent *httpapi.Client, changes func(prefix string) bool) (active bool, _ error) {
-	search, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, a.timeout))
-	defer cancel()
-	locks, complete := findHostLocks(search, agent)
-	locks = slices.DeleteFunc(locks, func(key string) bool { return !changes(strings.TrimSuffix(key, hostkeys.ActiveLock)) })
+// confirm returns an error if a change affects an active server, unless the user agrees. A ring that does not answer stops
+// no command, because a restore must work in one that serves nothing else.
+func (g *hostGuard) confirm(ctx context.Context, change activeserver.Change) error {
+	terms, complete := g.find(ctx, change)
 	switch {
 	case ctx.Err() != nil:
-		return false, fmt.Errorf("nothing was changed: %w", ctx.Err())
-	case len(locks) == 0 && complete:
-		return false, nil
-	case len(locks) == 0:
-		fmt.Fprint(a.stderr, uncheckedHostWarning)
-		return false, nil
+		return fmt.Errorf("nothing was changed: %w", ctx.Err())
+	case len(terms) > 0:
+		fmt.Fprintf(g.stderr, activeHostWarning, quoted(terms.Locks()))
+		if err := g.requireConfirmation(ctx, g.yes); err != nil {
+			return err
+		}
+	case !complete:
+		fmt.Fprint(g.stderr, uncheckedHostWarning)
 	}
-	fmt.Fprintf(a.stderr, activeHostWarning, quoted(locks))
-	return true, nil
+	g.change, g.terms = &change, terms
+	return nil
 }
 
-// confirmAtTerminal asks whether to go on after a warning, unless yes is set or nobody could answer.
-func (a *clientFlags) confirmAtTerminal(ctx context.Context, yes bool) error {
-	// A script that captures standard error would wait for the answer to a question that nobody sees.
-	if yes || !isTerminal(a.stdin) || !isTerminal(a.stderr) {
+func (g *hostGuard) find(ctx context.Context, change activeserver.Change) (_ activeserver.Terms, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, g.timeout))
+	defer cancel()
+	return activeserver.Find(ctx, g.agent, change)
+}
+
+// endTerms makes the affected servers reload, even if the command has failed halfway or was interrupted. It searches again,
+// because another server may have become active meanwhile. The earlier result covers a lock that the command has deleted.
+func (g *hostGuard) endTerms(ctx context.Context) error {
+	if g.change == nil {
 		return nil
 	}
-	return a.askYes(ctx)
+	ctx = context.WithoutCancel(ctx)
+	current, _ := g.find(ctx, *g.change) // If that fails, the earlier result is the best guess.
+	maps.Copy(g.terms, current)
+	if len(g.terms) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
+	if err := g.terms.End(ctx, g.agent); err != nil { // Not wrapped, because its code would imply that nothing was changed.
+		return fmt.Errorf("keys were changed, but the active server may still serve the old values: %v\n"+
+			"Restart that server, or run vault operator step-down", err)
+	}
+	fmt.Fprintf(g.stderr, "the server that held %s steps down, and its successor reads the new values\n", quoted(g.terms.Locks()))
+	return nil
 }
 
-// requireConfirmation is like confirmAtTerminal, but fails if nobody could answer.
-func (a *clientFlags) requireConfirmation(ctx context.Context, yes bool) error {
-	if !yes && !(isTerminal(a.stdin) && isTerminal(a.stderr)) {
-		return errors.New("nothing was changed; add -yes to continue anyway")
+// changeKeys calls write, with the command's timeout, between confirm and endTerms.
+func (a *clientFlags) changeKeys(
+	ctx context.Context, agent *httpapi.Client, yes bool, change activeserver.Change, write func(context.Context) error,
+) error {
+	g := a.newHostGuard(agent, yes)
+	if err := g.confirm(ctx, change); err != nil {
+		return err
 	}
-	return a.confirmAtTerminal(ctx, yes)
-}
-
-// findHostLocks returns the held locks of hosts, in order. It lists no keys, so its cost does not depend on their
-// number. complete is false if the ring was unavailable. What the token may not read, or the agent does not
-// support, counts as not held.
-func findHostLocks(ctx context.Context, agent *httpapi.Client) (locks []string, complete bool) {
-	s := &hostSearch{agent: agent}
-	// Reading the usual keys needs no access to sessions, and works with any number of them.
-	for _, key := range []string{hostkeys.ActiveLock, hostkeys.ConsulPrefix + hostkeys.ActiveLock} {
-		s.requests.Go(func() { s.readLock(ctx, key) })
+	bounded, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	err := write(bounded)
+	if code := backend.CodeOf(err); err != nil && code != backend.UnknownOutcome && code != backend.Internal {
+		return err // Nothing was changed.
 	}
-	sessions, err := agent.Sessions(ctx)
-	s.record(err)
-	for _, session := range likeliestHolders(sessions) {
-		s.requests.Go(func() { s.readSession(ctx, session.ID) })
-	}
-	s.requests.Wait()
-	slices.Sort(s.locks)
-	return slices.Compact(s.locks), !s.unavailable
-}
-
-// likeliestHolders returns up to maxSessionsSearched sessions, beginning with Vault's.
-func likeliestHolders(sessions []*backend.Session) []*backend.Session {
-	rank := func(s *backend.Session) int {
-		if s.Name == hostkeys.ConsulSessionName {
-			return 0
-		}
-		return 1
-	}
-	slices.SortStableFunc(sessions, func(a, b *backend.Session) int { return cmp.Compare(rank(a), rank(b)) })
-	return sessions[:min(len(sessions), maxSessionsSearched)]
-}
-
-// hostSearch collects the results of the concurrent requests of findHostLocks.
-type hostSearch struct {
-	agent    *httpapi.Client
-	requests sync.WaitGroup
-
-	mu          sync.Mutex
-	locks       []string
-	unavailable bool
-}
-
-func (s *hostSearch) readLock(ctx context.Context, key string) {
-	entry, err := s.agent.Get(ctx, key, backend.GetOptions{})
-	if err != nil || entry == nil || entry.Session == "" {
-		s.record(err)
-		return
-	}
-	s.record(nil, key)
-}
-
-func (s *hostSearch) readSession(ctx context.Context, id string) {
-	held, err := s.agent.Locks(ctx, id)
-	if err != nil {
-		s.record(err)
-		return
-	}
-	for _, item := range held.Items {
-		if item.Name == hostkeys.ActiveLock || strings.HasSuffix(item.Name, "/"+hostkeys.ActiveLock) {
-			s.record(nil, item.Name)
-		}
-	}
-}
-
-// record adds the outcome of one request.
-func (s *hostSearch) record(err error, locks ...string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.locks = append(s.locks, locks...)
-	if code := backend.CodeOf(err); code == backend.NoQuorum || code == backend.NotReady {
-		s.unavailable = true
-	}
+	return errors.Join(err, g.endTerms(ctx))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -34,7 +35,7 @@ func deleteThrough(t *testing.T, store *memory.Store, intercept func(http.Respon
 		require.NoError(t, store.Close())
 	})
 	var out bytes.Buffer
-	args := []string{"kv", "delete", "-recurse", "prod/logical/", "-http-addr", server.URL}
+	args := []string{"kv", "delete", "-recurse", "-yes", "prod/logical/", "-http-addr", server.URL}
 	require.Zero(t, run(t.Context(), args, nil, &out, &out), out.String())
 	require.Contains(t, out.String(), "deleted 0 keys")
 	return out.String()
@@ -67,7 +68,7 @@ func TestFailedHostSearchStopsNothing(t *testing.T) {
 
 func TestHostSearchIsBoundedAndBeginsWithVault(t *testing.T) {
 	store := memory.New(backend.DefaultLimits())
-	for range 20 * maxSessionsSearched {
+	for range 20 * activeserver.MaxSearched {
 		_, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: "worker"})
 		require.NoError(t, err)
 	}
@@ -83,5 +84,6 @@ func TestHostSearchIsBoundedAndBeginsWithVault(t *testing.T) {
 		return true
 	})
 	require.Contains(t, out, `a session holds "prod/core/lock"`)
-	require.EqualValues(t, maxSessionsSearched+3, requests.Load(), "two keys, the list of sessions, and their locks")
+	require.EqualValues(t, 2*(activeserver.MaxSearched+2)+1, requests.Load(),
+		"a key, the list of sessions and their locks, before and after the change, and the end of the term")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
@@ -48,8 +49,7 @@ what has changed.
 With - as PATH, any format but a directory is read from standard input and buffered
 as by snapshot restore.
 
-If the import would change the keys of an active Vault or OpenBao server, it prints
-a warning, and asks for confirmation at a terminal.`
+` + activeHostHelp
 	c.minArgs, c.maxArgs = 2, 2
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	prefix := c.flags.String("prefix", "", "Prepend this `PREFIX` to every key")
@@ -101,8 +101,9 @@ a warning, and asks for confirmation at a terminal.`
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 				Filtered: filteredAt(agent), Ahead: *ahead, Missing: int(*missing), AcceptMinority: *yes, Waiting: a.showWaiting(),
 			}
+			guard := a.newHostGuard(agent, *yes)
 			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
-				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
+				return errors.Join(p.end(), guard.confirm(ctx, activeserver.Under(changes)))
 			}
 			moved, err := m.Run(ctx)
 			if piped.err != nil {
@@ -111,13 +112,14 @@ a warning, and asks for confirmation at a terminal.`
 			if cleared := p.end(); err == nil {
 				err = cleared
 			}
+			reloaded := guard.endTerms(ctx)
 			if printed := a.printImported(moved, err == nil); err == nil {
 				err = printed
 			}
 			if err == nil && *ahead && !*dryRun {
 				fmt.Fprintln(a.stderr, "No server can start on the ring until you have finished the move with import vault-raft.")
 			}
-			return err
+			return errors.Join(err, reloaded)
 		})
 	}
 	return c

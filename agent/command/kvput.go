@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
@@ -48,7 +49,9 @@ A value may begin with a dash. Put -- before a key that begins with a dash, and
 before a value that looks like one of the flags.
 
 With -acquire or -release, the command fails with a conflict if the lock cannot be
-acquired or released.`
+acquired or released.
+
+` + activeHostHelp
 	c.minArgs, c.maxArgs, c.takesValue = 1, 2, true
 	a := addClientFlags(s, c.flags).mutating()
 	file := c.flags.String("file", "", "Read the value from the file at `PATH`, or - for standard input")
@@ -58,6 +61,7 @@ acquired or released.`
 	acquire := c.flags.String("acquire", "", "Acquire the key as a lock for this `SESSION`")
 	release := c.flags.String("release", "", "Release the lock that this `SESSION` holds on the key")
 	expires := c.flags.Duration("expires-after", 0, "Delete the key after this `DURATION`, from 1s to 8784h, which is 366 days. Default: never")
+	yes := c.flags.Bool("yes", false, yesUsage)
 	c.run = func(ctx context.Context, args []string) error {
 		if given := c.given("cas", "acquire", "release"); len(given) > 1 {
 			return usagef("-%s and -%s are mutually exclusive", given[0], given[1])
@@ -78,35 +82,41 @@ acquired or released.`
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(ctx, a.timeout)
-			defer cancel()
-			op := backend.TxnOp{Key: key, Value: value, Flags: *flags}
-			var done writeJSON
+			op := backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value, Flags: *flags}
 			switch {
 			case *acquire != "":
 				op.Verb, op.Session = backend.VerbLock, *acquire
-				done, err = applyLockOp(ctx, agent, op)
 			case *release != "":
 				op.Verb, op.Session = backend.VerbUnlock, *release
-				done, err = applyLockOp(ctx, agent, op)
-			default:
-				done.Key = key
-				done.Index, err = agent.Put(ctx, key, value, backend.PutOptions{If: cas.Condition, Flags: *flags, ExpiresAfter: *expires})
 			}
-			switch {
-			case err != nil:
-				return err
-			case a.json:
-				return printJSON(c.stdout, done)
-			case done.LockToken > 0:
-				_, err = fmt.Fprintf(c.stdout, "stored %q at index %d; locked by session %s with fencing token %d\n", key, done.Index, *acquire, done.LockToken)
-			default:
-				_, err = fmt.Fprintf(c.stdout, "stored %q at index %d\n", key, done.Index)
-			}
-			return err
+			return a.changeKeys(ctx, agent, *yes, activeserver.OfOps(op), func(ctx context.Context) (err error) {
+				done := writeJSON{Key: key}
+				if op.Verb == backend.VerbSet {
+					done.Index, err = agent.Put(ctx, key, value, backend.PutOptions{If: cas.Condition, Flags: *flags, ExpiresAfter: *expires})
+				} else {
+					done, err = applyLockOp(ctx, agent, op)
+				}
+				if err != nil {
+					return err
+				}
+				return a.printStored(done, *acquire)
+			})
 		})
 	}
 	return c
+}
+
+// printStored prints the result of a put, with the session for which it has acquired a lock, if any.
+func (a *clientFlags) printStored(done writeJSON, session string) (err error) {
+	switch {
+	case a.json:
+		return printJSON(a.stdout, done)
+	case done.LockToken > 0:
+		_, err = fmt.Fprintf(a.stdout, "stored %q at index %d; locked by session %s with fencing token %d\n", done.Key, done.Index, session, done.LockToken)
+	default:
+		_, err = fmt.Fprintf(a.stdout, "stored %q at index %d\n", done.Key, done.Index)
+	}
+	return err
 }
 
 // applyLockOp acquires or releases a lock.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
@@ -44,8 +45,8 @@ again, or run it with -abandon and no FILE, which deletes the partially restored
 data and leaves the ring empty. -abandon never deletes the keys of a ring that is
 serving, unless you add -replace.
 
-Seal all Vault or OpenBao servers first, and restart them afterward. If one is
-active, -replace prints a warning, and asks for confirmation at a terminal.`
+Seal all Vault or OpenBao servers first. If one is active, -replace needs a confirmation
+or -yes.`
 	c.maxArgs = 1
 	r := &restoreCommand{clientFlags: c.snapshotFlags().mutating(), input: c.pointInput()}
 	c.flags.BoolVar(&r.request.Replace, "replace", false, "Delete the ring's existing keys")
@@ -169,7 +170,8 @@ func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *
 	return r.withClient(func(agent *httpapi.Client) (err error) {
 		var earlier earlierKeys
 		if r.request.Replace { // otherwise the agent refuses a ring that has keys
-			if err := r.confirmGoingBack(ctx, agent, r.input.at, r.yes, everyPrefix); err != nil {
+			// The restore itself ends all terms.
+			if err := r.newHostGuard(agent, r.yes).confirm(ctx, activeserver.OfTree("")); err != nil {
 				return err
 			}
 			earlier, err = r.saveEarlierKeys(ctx)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
@@ -25,8 +26,7 @@ Keys are written one by one. The command stops if another client changes one of 
 in the meantime; run it again to resume. It skips keys that a session holds. If it
 fails or is interrupted, it lists the keys that it has changed.
 
-Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
--apply prints a warning, and asks for confirmation at a terminal.`
+` + activeHostHelp
 	c.minArgs, c.maxArgs = 1, 1
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	key := c.flags.String("key", "", "Restore this `KEY`")
@@ -62,20 +62,22 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 			}
 			// Only the revert's own listings count as filtered, not that of the sessions.
 			hidden := sync.OnceValue(agent.Hidden)
+			guard := a.newHostGuard(agent, *yes)
 			r.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
 				hidden()
-				return errors.Join(p.end(), a.confirmGoingBack(ctx, agent, input.at, *yes, changes))
+				return errors.Join(p.end(), guard.confirm(ctx, activeserver.Under(changes)))
 			}
 			report, err := r.Run(ctx)
 			cleared := p.end()
+			reloaded := guard.endTerms(ctx)
 			if err != nil {
-				return errors.Join(cmp.Or(again.err, err),
+				return errors.Join(cmp.Or(again.err, err), reloaded,
 					printProblems(a.stderr, report.Refused), a.printPartlyReverted(report))
 			}
 			if err := a.explainHiddenAs(ctx, agent, hidden(), "current keys", report.Unchanged); err != nil {
-				return err
+				return errors.Join(err, reloaded)
 			}
-			return errors.Join(a.printReverted(report), cleared)
+			return errors.Join(a.printReverted(report), cleared, reloaded)
 		})
 	}
 	return c

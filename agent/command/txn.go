@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
@@ -31,8 +32,11 @@ for a value that is not Unicode text. A field that the verb does not use must be
 absent, empty or zero. The verbs are
 ` + verbText() + `.
 
-The command prints the results, with values for get, get-or-empty and get-tree.`
+The command prints the results, with values for get, get-or-empty and get-tree.
+
+` + activeHostHelp
 	a := addClientFlags(s, c.flags).mutating()
+	yes := c.flags.Bool("yes", false, yesUsage)
 	c.maxArgs = 1
 	c.run = func(ctx context.Context, args []string) error {
 		if len(args) > 0 && args[0] != standardStream {
@@ -42,17 +46,19 @@ The command prints the results, with values for get, get-or-empty and get-tree.`
 		if err != nil {
 			return err
 		}
-		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			res, err := agent.Txn(ctx, ops)
-			if err != nil {
-				return explainOps(err, lines)
-			}
-			if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbGetTree }) {
-				if err := a.explainHidden(ctx, agent, "keys", len(res.Results)); err != nil {
-					return err
+		return a.withClient(func(agent *httpapi.Client) error {
+			return a.changeKeys(ctx, agent, *yes, activeserver.OfOps(ops...), func(ctx context.Context) error {
+				res, err := agent.Txn(ctx, ops)
+				if err != nil {
+					return explainOps(err, lines)
 				}
-			}
-			return a.printResults(res)
+				if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbGetTree }) {
+					if err := a.explainHidden(ctx, agent, "keys", len(res.Results)); err != nil {
+						return err
+					}
+				}
+				return a.printResults(res)
+			})
 		})
 	}
 	return c

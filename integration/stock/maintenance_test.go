@@ -51,7 +51,7 @@ func TestRestoreUnderUnsealedServers(t *testing.T) {
 	f.ok(old, http.MethodPost, secret, object{"data": object{"n": 1}})
 	f.ok(old, http.MethodPost, "identity/group", object{"name": "later"})
 
-	r.command("snapshot", "restore", "-replace", file)
+	r.command("snapshot", "restore", "-replace", "-yes", file)
 	f.await("the next term", func(context.Context) error {
 		if n := f.terms(); n < 2 {
 			return fmt.Errorf("%d terms", n)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
@@ -249,6 +250,9 @@ func (v *request) submitKeys() error {
 	if v.r.PostFormValue("do") == "edit" {
 		return edit(http.StatusOK, "")
 	}
+	if v.affectsServer(activeserver.OfKey(key)) {
+		return edit(http.StatusConflict, serverKeyProblem)
+	}
 	v.returnTo = openKey(key)
 	_, err := v.agent.Put(v.ctx, key, t.value, t.opts)
 	if backend.CodeOf(err) == backend.Conflict {
@@ -264,6 +268,17 @@ func (v *request) submitKeys() error {
 		return err
 	}
 	return v.redirect(openKey(key) + "&saved")
+}
+
+const serverKeyProblem = "Nothing was changed, because an active Vault or OpenBao server would go on serving the old data. " +
+	"Stop the servers first, or use chord-plugin kv, which makes that server step down."
+
+// affectsServer reports whether a change is known to have keys of an active server.
+func (v *request) affectsServer(change activeserver.Change) bool {
+	ctx, cancel := context.WithTimeout(v.ctx, apiTimeout/4) // leave time for the change
+	defer cancel()
+	terms, _ := activeserver.Find(ctx, v.agent, change) // The change itself reports an unavailable ring.
+	return len(terms) > 0
 }
 
 // conflict shows the stored and the submitted value side by side, so that the user's input is not lost.
@@ -294,6 +309,9 @@ func (v *request) delete(key string) error {
 	if err != nil {
 		return backend.Errorf(backend.Invalid, key, "the form is missing the key's version; open the key again")
 	}
+	if v.affectsServer(activeserver.OfKey(key)) {
+		return v.showKeys(http.StatusConflict, &keysView{Key: key, Problem: serverKeyProblem})
+	}
 	err = v.agent.Delete(v.ctx, key, backend.DeleteOptions{If: backend.IfIndex(cas)})
 	if backend.CodeOf(err) == backend.Conflict {
 		return v.showKeys(http.StatusConflict, &keysView{Key: key, Problem: "The key was modified after you opened it, so it was not deleted. This is its current value."})
@@ -307,6 +325,9 @@ func (v *request) delete(key string) error {
 func (v *request) deleteFolder(folder string) error {
 	if folder == "" || v.r.PostFormValue("confirm") != folder {
 		return v.showKeys(http.StatusBadRequest, &keysView{Folder: folder, Ask: "delete", Problem: fmt.Sprintf("Type %s to confirm.", visible(folder))})
+	}
+	if v.affectsServer(activeserver.OfTree(folder)) {
+		return v.showKeys(http.StatusConflict, &keysView{Folder: folder, Problem: serverKeyProblem})
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, apiTimeout/2) // leave time to show the progress
 	defer cancel()

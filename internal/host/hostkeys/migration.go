@@ -34,6 +34,9 @@ func IsDestinationMark(value []byte) bool {
 	return json.Unmarshal(value, &mark) == nil && mark.Destination
 }
 
+// ServerFolders returns the folders of Vault and OpenBao.
+func ServerFolders() []string { return slices.Clone(serverFolders) }
+
 // IsServerKey reports whether a key is in one of the folders of Vault and OpenBao.
 func IsServerKey(key string) bool {
 	return slices.ContainsFunc(serverFolders, func(folder string) bool { return strings.HasPrefix(key, folder) })
