@@ -85,6 +85,7 @@ func (c *Config) derive() {
 		c.auditLog = auditStdout
 	}
 	c.deriveFloor()
+	c.deriveKeepDays()
 }
 
 // checkStorage rejects settings that leave open where the node keeps its data, or how it finds a ring.

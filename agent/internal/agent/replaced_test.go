@@ -130,15 +130,3 @@ func TestUnusableTargetStopsNoWriter(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	require.NoError(t, putKey(t, openEmbedded(t, map[string]string{"snapshot_dir": filepath.Join(file, "below")})))
 }
-
-func TestBucketKeepsAMonthByDefault(t *testing.T) {
-	for _, tc := range []struct {
-		dir, given string
-		days       int
-	}{
-		{"s3://bucket", "", 31}, {"s3://bucket", "snapshot_keep", 0}, {"s3://bucket", "snapshot_keep_days", 0}, {"/backups", "", 0},
-	} {
-		c := &Config{snapshotDir: tc.dir, from: map[string]string{tc.given: "a file"}}
-		require.Equal(t, tc.days, c.keepDays(), tc)
-	}
-}

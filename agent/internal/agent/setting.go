@@ -173,7 +173,7 @@ var SettingGroups = []SettingGroup{
 		{Key: "snapshot_keep", def: "24", kind: integer(1, maxSnapshotKeep, func(c *Config) *int { return &c.snapshotKeep }),
 			doc: "Number of the latest scheduled snapshots that stay in snapshot_dir, with their increments. The highest value of any node applies"},
 		{Key: "snapshot_keep_days", kind: integer(0, maxSnapshotKeepDays, func(c *Config) *int { return &c.snapshotKeepDays }),
-			fallback: "31 in a bucket unless snapshot_keep is set, otherwise 0",
+			fallback: "31 in a bucket, otherwise 0",
 			doc:      "Number of days for which the first snapshot of each day stays beyond snapshot_keep, without its increments. The highest value of any node applies"},
 		{Key: "snapshot_recipients", kind: snapshotRecipients(), fallback: "none (not encrypted)",
 			doc: "Public keys to which scheduled snapshots are encrypted, together with those of the other nodes. The private key of any of them decrypts"},

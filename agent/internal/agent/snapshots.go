@@ -17,12 +17,11 @@ const (
 	BucketKeepDays = 31
 )
 
-// keepDays returns the value of snapshot_keep_days. Whoever has set only snapshot_keep gets exactly that many files.
-func (c *Config) keepDays() int {
-	if backup.IsURL(c.snapshotDir) && !c.given("snapshot_keep") && !c.given("snapshot_keep_days") {
-		return BucketKeepDays
+// deriveKeepDays applies the default of snapshot_keep_days. A directory gets none, because its disk may be small.
+func (c *Config) deriveKeepDays() {
+	if backup.IsURL(c.snapshotDir) && !c.given("snapshot_keep_days") {
+		c.snapshotKeepDays = BucketKeepDays
 	}
-	return c.snapshotKeepDays
 }
 
 // snapshotTarget accepts a path or an s3:// URL.

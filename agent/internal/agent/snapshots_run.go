@@ -39,10 +39,10 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 		return nil, fmt.Errorf("%s: an embedded node has no S3 client for %s; give a directory, "+
 			"run the node as a plugin, or use chord-plugin snapshot save -every", c.label("snapshot_dir"), c.snapshotDir)
 	}
-	terms := backup.Terms{Target: c.snapshotDir, Keep: c.snapshotKeep, KeepDays: c.keepDays(), Recipients: c.snapshotRecipients}
+	terms := backup.Terms{Target: c.snapshotDir, Keep: c.snapshotKeep, KeepDays: c.snapshotKeepDays, Recipients: c.snapshotRecipients}
 	return &snapshotSaver{
 		target: &backupTarget{location: c.snapshotDir, dataDir: c.node.DataDir, openBucket: c.OpenBucket},
-		series: backup.Series{Name: "chord.snap", NameRing: true, KeepsExtras: backup.IsURL(c.snapshotDir) && c.snapshotIncrement > 0},
+		series: backup.Series{Name: "chord.snap", NameRing: true, KeepsExtras: backup.IsURL(c.snapshotDir)},
 		terms:  terms,
 		entry: ringadmin.SnapshotSchedule{
 			Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds(),

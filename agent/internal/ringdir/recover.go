@@ -87,7 +87,10 @@ func (in *Installed) ring(listed []Machine) (*Ring, error) {
 		r.Bucket = target
 	}
 	if keep, err := strconv.Atoi(in.value("snapshot_keep")); err == nil {
-		days, _ := strconv.Atoi(in.value("snapshot_keep_days")) // 0 is its default then.
+		days, err := strconv.Atoi(in.value("snapshot_keep_days"))
+		if err != nil && r.Bucket != "" {
+			days = agent.BucketKeepDays
+		}
 		r.Retention = &Retention{Keep: keep, KeepDays: days}
 	}
 	own := Machine{Name: m.Machine, Address: m.Address, Zone: in.value("zone")}

@@ -54,8 +54,8 @@ backup:
   size: ""
   className: ""
   interval: 1h
-  # The settings snapshot_keep and snapshot_keep_days. Without either, the ring keeps 24 snapshots, and with url also
-  # the first of each day for 31 days.
+  # The settings snapshot_keep and snapshot_keep_days. By default, the ring keeps 24 snapshots, and with url also the
+  # first of each day for 31 days.
   keep: null
   keepDays: null
   # The time between increments, such as 5s. With them, you can restore any moment.
