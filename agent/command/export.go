@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
 
@@ -50,8 +52,10 @@ renamed to FILE. With - as FILE it goes to standard output and is not verified.`
 		}
 		return a.withClient(func(agent *httpapi.Client) error {
 			p := a.progress()
+			dir := backup.NewDirectory(filepath.Dir(args[1]))
+			a.leaveRoom(ctx, dir)
 			x := migrate.Export{
-				Backend: agent, Format: args[0], Path: args[1], Out: a.stdout,
+				Backend: agent, Format: args[0], Path: args[1], Out: a.stdout, Limit: dir.WithinRoom,
 				Prefix: *prefix, Overwrite: *overwrite, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 				Instant: func(ctx context.Context) (io.ReadCloser, error) {
 					return trySnapshot(ctx, agent, httpapi.SnapshotQuery{Part: true, Prefix: *prefix})

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
@@ -64,7 +62,7 @@ func (r *restoreCommand) trySaveEarlierKeys(ctx context.Context) (path string, _
 		name += ".age"
 	}
 	dir := backup.NewDirectory(absolute("."))
-	dir.LeaveRoomFor(cmp.Or(r.dataDir, r.environDataDir(), bundle.DataDir))
+	r.leaveRoom(ctx, dir)
 	err = r.takeSnapshot(ctx, func(ctx context.Context, from io.Reader) error {
 		_, err := backup.Put(ctx, dir, name, true, from, recipients)
 		return err

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
-	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -100,10 +99,10 @@ problem if these snapshots become overdue.`
 		if err := backup.CheckName(name, recipients); err != nil {
 			return usagef("%v; give a public key with -recipient, or choose another name", err)
 		}
+		if dir, local := store.(*backup.Directory); local {
+			a.leaveRoom(ctx, dir)
+		}
 		if *every > 0 {
-			if dir, local := store.(*backup.Directory); local {
-				dir.LeaveRoomFor(cmp.Or(a.dataDir, a.environDataDir(), bundle.DataDir))
-			}
 			return a.saveEvery(ctx, &backup.Series{Source: a.takeSnapshot, Store: store, Name: name, Recipients: recipients, Keep: *keep}, *every)
 		}
 		var info *snapfile.Info

@@ -22,8 +22,9 @@ var unfinishedName = regexp.MustCompile(`^\.(.+)\.[0-9]+\.tmp$`)
 // unmounted.
 type Directory struct {
 	path string
-	// sharedSpace is nil without LeaveRoomFor.
-	sharedSpace func() (free, total uint64, ok bool)
+	// measure and hasMember are nil without LeaveRoomIf.
+	measure   func() (free, total uint64, ok bool)
+	hasMember func(total uint64) bool
 }
 
 // NewDirectory returns the store at path.
@@ -66,7 +67,7 @@ func (d *Directory) Put(_ context.Context, name string, overwrite bool, write fu
 	if _, err := os.Stat(d.path); errors.Is(err, fs.ErrNotExist) {
 		return d.errMissing()
 	}
-	withinRoom := func(file io.Writer) error { return write(&roomWriter{file: file, dir: d}) }
+	withinRoom := func(file io.Writer) error { return write(d.WithinRoom(file)) }
 	return atomicfile.Save(d.Path(name), overwrite, withinRoom, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {

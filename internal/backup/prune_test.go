@@ -442,7 +442,8 @@ func TestPruning(t *testing.T) {
 			require.FileExists(t, dir.Path(leftover))
 
 			s.Store = dir
-			dir.sharedSpace = func() (free, total uint64, ok bool) { return 0, 1 << 30, slices.Contains(namesIn(t, dir), leftover) }
+			dir.hasMember = func(uint64) bool { return true }
+			dir.measure = func() (free, total uint64, ok bool) { return 0, 1 << 30, slices.Contains(namesIn(t, dir), leftover) }
 			saveLater(t, s, "")
 		},
 		"a slow writer spares the file and the upload of a faster one": func(t *testing.T, s *Series, dir *Directory) {

@@ -15,7 +15,8 @@ func TestSnapshotLeavesRoomForAMember(t *testing.T) {
 	keep := diskspace.Headroom(total)
 	free, shared := keep+3*roomCheckBytes, true
 	d := NewDirectory(t.TempDir())
-	d.sharedSpace = func() (uint64, uint64, bool) { return free, total, shared }
+	d.LeaveRoomIf(func(uint64) bool { return shared })
+	d.measure = func() (uint64, uint64, bool) { return free, total, true }
 	put := func(name string) error {
 		return d.Put(t.Context(), name, true, func(w io.Writer) error {
 			for range 2 * roomCheckBytes / chunk {
@@ -44,8 +45,8 @@ func TestOnlyAMembersDiskIsShared(t *testing.T) {
 	for dataDir, want := range map[string]bool{t.TempDir(): true, "/dev": false, "": false} {
 		d := NewDirectory(t.TempDir())
 		d.LeaveRoomFor(dataDir)
-		free, total, shared := d.sharedSpace()
-		require.Equal(t, want, shared, dataDir)
-		require.Equal(t, want, 0 < free && free <= total)
+		free, total, ok := d.measure()
+		require.True(t, ok && 0 < free && free <= total)
+		require.Equal(t, want, d.hasMember(total), dataDir)
 	}
 }

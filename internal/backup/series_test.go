@@ -228,7 +228,8 @@ func TestSeries(t *testing.T) {
 		},
 		"a full target is pruned first, but never below Keep": func(t *testing.T, s *Series, dir *Directory) {
 			const capacity = 4
-			dir.sharedSpace = func() (free, total uint64, ok bool) { return 0, 1 << 30, len(namesIn(t, dir)) > capacity }
+			dir.hasMember = func(uint64) bool { return true }
+			dir.measure = func() (free, total uint64, ok bool) { return 0, 1 << 30, len(namesIn(t, dir)) > capacity }
 			s.Keep = capacity
 			var saved []string
 			for range capacity {

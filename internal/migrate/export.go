@@ -30,6 +30,8 @@ type Export struct {
 	// Instant, if not nil, returns a consistent snapshot of the keys under Prefix. If there is no Instant
 	// or it returns nil, the keys are read from Backend page by page.
 	Instant func(ctx context.Context) (io.ReadCloser, error)
+	// Limit, if not nil, wraps the writer of the file, and may stop it from growing.
+	Limit func(io.Writer) io.Writer
 	// Timeout is the timeout for reading one page.
 	Timeout time.Duration
 	// Show, if not nil, receives progress updates.
@@ -56,7 +58,12 @@ func (x *Export) Run(ctx context.Context) (*ExportReport, error) {
 		return out, x.writeAll(ctx, f.write(x.Out), out)
 	}
 	return out, atomicfile.Save(x.Path, x.Overwrite,
-		func(w io.Writer) error { return x.writeAll(ctx, f.write(w), out) },
+		func(w io.Writer) error {
+			if x.Limit != nil {
+				w = x.Limit(w)
+			}
+			return x.writeAll(ctx, f.write(w), out)
+		},
 		func(path string) error { return x.verify(ctx, &source{format: f, input: input{path: path}}, out) })
 }
 
