@@ -40,6 +40,24 @@ func TestAgentRestartLeavesNoDeadConnections(t *testing.T) {
 	}
 }
 
+// A revert ends the term too, so that the server's cache does not hide what it has brought back.
+func TestRevertUnderAnActiveServer(t *testing.T) {
+	r := startRing(t)
+	f := r.startFleet(r.members()[:2])
+	file, secret := filepath.Join(r.dir, "ring.snap"), vaultfleet.KV+"/data/first"
+	r.command("snapshot", "save", file)
+	f.ok(f.active(), http.MethodPost, secret, object{"data": object{"n": 1}})
+
+	r.command("snapshot", "revert", "-prefix", "logical/", "-delete", "-apply", "-yes", file)
+	f.await("the next term", func(context.Context) error {
+		if n := f.terms(); n < 2 {
+			return fmt.Errorf("%d terms", n)
+		}
+		return nil
+	})
+	require.EqualValues(t, 0, f.ok(f.active(), http.MethodGet, secret, nil).Get("data", "data", "n"))
+}
+
 // A restore ends the term, so that no server goes on with the cache and the tables of the replaced keys.
 func TestRestoreUnderUnsealedServers(t *testing.T) {
 	r := startRing(t)

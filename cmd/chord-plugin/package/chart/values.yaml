@@ -68,7 +68,7 @@ standby:
   # The other ring's s3://BUCKET/PREFIX, and its ID or name if several have saved there.
   of: ""
   ring: ""
-  # Like backup.credentialsSecret. The follower only lists and reads.
+  # Like backup.credentialsSecret. The follower only lists and reads, but a failover in its pod writes a mark.
   credentialsSecret: ""
   # A Secret whose entry backup.key decrypts the other ring's files.
   identitySecret: ""
