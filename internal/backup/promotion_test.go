@@ -166,6 +166,7 @@ func TestMarksAndVerdictsOfRelease070(t *testing.T) {
 		"dismissed before the mark":   {state: dismissed(-time.Minute), old: true, stated: true},
 		"dismissed by a wrong clock":  {state: dismissed(1000 * time.Hour), old: true, stated: true},
 		"the ring has run through it": {state: `"rival":{` + promotion + `},` + seen, stated: true},
+		"it has run through another":  {state: `"rival":{"by":"west","at":"2026-02-02T00:00:00Z"},` + seen},
 		"the ring has never looked":   {state: ``, noIncrements: true, stated: true},
 	} {
 		for tag, stops := range map[string]bool{"": tc.old, "-k3x6qa2m": tc.old, markTag: tc.stated} {
