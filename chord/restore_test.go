@@ -110,6 +110,31 @@ func testRestoreOverwritesMinorityWrite(t *testing.T) {
 	require.GreaterOrEqual(t, superseded, 2, "owners with a newer tombstone")
 }
 
+// TestMemberThatMissedARestoreRevivesNoWrite leaves a write at one member only, which is down during a restore and is
+// afterward part of every quorum.
+func TestMemberThatMissedARestoreRevivesNoWrite(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir = false, t.TempDir() })
+		awaitMembers(t, nodes, "m0", "m1", "m2")
+		suspendRepair(t, nodes)
+		put(t, nodes[0], "old", "acknowledged")
+		at := register.Ballot{Time: register.Timestamp(time.Now()), Node: nodes[2].core.ID.Node()}
+		value := register.Value{Live: true, Data: []byte("unacknowledged"), Create: at.Time, Lineage: []register.Past{{Write: at}}}
+		ringtest.WriteCells(t, nodes[2].core, []register.Write{{Seq: 1, Key: "leftover", Cell: register.Cell{Accepted: at, Value: value}}})
+		closeAndAwaitDead(t, nodes[0], nodes[2])
+
+		_, err := nodes[0].Restore(within(t, 3*testTimeout), replaceAll, backup("saved", nil))
+		require.NoError(t, err)
+		put(t, nodes[0], "new", "later")
+		nodes[2] = startAgain(t, nodes[2], nodes...)
+		waitReady(t, nodes[2])
+		eventually(t, func() bool { return status(t, nodes[2]).Epoch == status(t, nodes[0]).Epoch }, "the member catches up")
+		closeAndAwaitDead(t, nodes[0], nodes[1])
+
+		require.Equal(t, map[string]int{"saved": backupKeys, "later": 1}, countByValue(t, hostAt(t, nodes[2])))
+	})
+}
+
 func TestRestoreAtAClientWhileAMemberIsDown(t *testing.T) {
 	ringtest.Virtual(t, testRestoreAtAClientWhileAMemberIsDown)
 }

@@ -182,9 +182,7 @@ func (r *Restored) Warnings() []string {
 	return strings.FieldsFunc(r.warnings, func(c rune) bool { return c == '\n' })
 }
 
-// MissedMembers returns the names of the members that were down during the restore. Each of them may hold
-// an unacknowledged write from before the restore, which can still appear under a key that the snapshot
-// lacks.
+// MissedMembers returns the names of the members that were down during the restore.
 func (r *Restored) MissedMembers() (names []string) {
 	for name := range strings.FieldsSeq(r.missed) {
 		if plain, err := url.PathUnescape(name); err == nil {

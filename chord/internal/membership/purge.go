@@ -13,8 +13,8 @@ import (
 // purgePageSize is how many cells a purge scans at a time.
 const purgePageSize = 4000
 
-// purge drops the cells that this node does not own in the configuration of st. If a shutdown interrupts
-// it, it resumes at the next start.
+// purge drops the cells that this node does not own in the configuration of st, or that a restore has voided. If a
+// shutdown interrupts it, it resumes at the next start.
 func (r *Reconfigurer) purge(st *core.RingState) {
 	if r.core.Store != nil {
 		dropped, err := reconfig.Purge(purgeEnv{r, st}, st.Placement, r.core.ID)
@@ -58,7 +58,10 @@ func (h purgeEnv) Drop(keys []string) error {
 	for d, some := range byShard {
 		_, result := d.Begin(func(shard *register.Shard, now register.Now, token uint64) { shard.Drop(now, token, some) })
 		select {
-		case <-result:
+		case res := <-result:
+			if res.Outcome == register.NoQuorum {
+				return register.ErrUnreadable
+			}
 		case <-h.reconfigurer.core.Context().Done():
 			return h.reconfigurer.core.Context().Err()
 		}

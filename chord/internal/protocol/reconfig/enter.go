@@ -81,15 +81,17 @@ type CellStore interface {
 	// Keys returns a page of the keys after a key for which the node has cells, and the last key that it
 	// scanned.
 	Keys(after string) (keys []string, last string, more bool, err error)
-	// Drop removes the cells of keys, and returns once they are gone from the disk.
+	// Drop calls register.Shard.Drop, and waits for its result.
 	Drop(keys []string) error
 }
 
 // Purge drops the cells that a member does not own in a configuration, and returns their number. In a joint
 // configuration, a member still owns everything that it owned before. A member that was removed by force
-// owns nothing.
+// owns nothing. In a clearing configuration, Purge also clears the cells that the member owns.
 func Purge(h CellStore, p *ring.Placement, self ring.ID) (dropped int, err error) {
-	if _, member := p.Configuration().Member(self); member && (p.Configuration().Joint() || p.OwnsAll(self.Node())) || !holds(rulePurge) {
+	conf := p.Configuration()
+	_, member := conf.Member(self)
+	if member && !conf.Clearing() && (conf.Joint() || p.OwnsAll(self.Node())) || !holds(rulePurge) {
 		return 0, nil
 	}
 	for after, more := "", true; more; {
@@ -102,10 +104,13 @@ func Purge(h CellStore, p *ring.Placement, self ring.ID) (dropped int, err error
 				foreign = append(foreign, key)
 			}
 		}
-		if len(foreign) == 0 {
+		if !conf.Clearing() {
+			keys = foreign
+		}
+		if len(keys) == 0 {
 			continue
 		}
-		if err := h.Drop(foreign); err != nil {
+		if err := h.Drop(keys); err != nil {
 			return dropped, err
 		}
 		dropped += len(foreign)

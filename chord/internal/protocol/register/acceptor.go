@@ -278,6 +278,9 @@ func (s *Shard) readRepair(key string, cell *Cell) {
 // storeCell makes cell this owner's accepted cell, and returns the sequence number of the write that
 // persists it.
 func (s *Shard) storeCell(key string, cell Cell) (seq uint64) {
+	if s.mustClear(key, &cell.Value) {
+		cell.Value = Value{Lineage: cell.Value.Lineage}
+	}
 	s.acceptor.noteAccepted(key, cell.Accepted)
 	seq = s.write(Write{Key: key, Cell: cell})
 	s.addPending(key, cell, seq)

@@ -197,19 +197,26 @@ func (s *Shard) raise(token uint64, bound uint64) {
 	s.answerCaller(Result{Token: token, Outcome: Done})
 }
 
-// Drop removes the cells of those keys that this node does not own, and skips the others. The result is
-// Done once the cells are gone from the disk.
+// Drop removes the cells of those keys that this node does not own. It skips the others, except that it replaces their
+// values with tombstones in a clearing configuration. The result is Done once that is on the disk.
 func (s *Shard) Drop(now Now, token uint64, keys []string) {
 	if !s.begin(now) {
 		return
 	}
 	var seq uint64
 	for _, key := range keys {
-		if s.owns(key) {
+		if !s.owns(key) {
+			seq = s.write(Write{Key: key, Drop: true})
+			s.addPending(key, Cell{}, seq)
 			continue
 		}
-		seq = s.write(Write{Key: key, Drop: true})
-		s.addPending(key, Cell{}, seq)
+		cell, _, ok := s.loadFor(token, key)
+		if !ok {
+			return
+		}
+		if s.mustClear(key, &cell.Value) {
+			seq = s.storeCell(key, cell)
+		}
 	}
 	if seq == 0 {
 		s.answerCaller(Result{Token: token, Outcome: Done})

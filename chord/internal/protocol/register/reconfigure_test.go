@@ -135,3 +135,26 @@ func TestReconfigureKeepsCallers(t *testing.T) {
 		}
 	}
 }
+
+// TestClearingVoidsHeldAndCopiedValues also checks that the ballots stay, and that hidden keys are spared.
+func TestClearingVoidsHeldAndCopiedValues(t *testing.T) {
+	a := newHarness(t, Config{})
+	at := Ballot{wall, a.peers[0]}
+	live := Cell{Accepted: at, Value: Value{Live: true, Data: []byte("v"), Lineage: []Past{{Write: at}}}}
+	intent := Cell{Accepted: at, Value: Value{Intent: &Intent{}, Lineage: live.Value.Lineage}}
+	a.disk.byKey["held"], a.disk.byKey["intent"], a.disk.byKey[DropKey] = live, intent, live
+
+	conf := a.placement.Configuration().Restore("a restore" + ring.ClearingSuffix)
+	a.do(func() { a.Reconfigure(a.now, ring.NewPlacement(conf)) })
+	a.do(func() { a.Drop(a.now, 1, []string{"held", "intent", DropKey}) })
+	a.do(func() { a.Adopt(a.now, 2, conf.Epoch, "copied", live) })
+
+	for _, key := range []string{"held", "intent", "copied"} {
+		if c := a.disk.byKey[key]; c.Accepted != at || !c.Value.IsTombstone() || c.Value.Data != nil {
+			t.Errorf("%s: %+v", key, c)
+		}
+	}
+	if c := a.disk.byKey[DropKey]; !c.Value.Live {
+		t.Errorf("a hidden key was cleared: %+v", c)
+	}
+}

@@ -44,9 +44,12 @@ const (
 // SetDisks replaces what the shard knows about full disks. The shard retains the slice.
 func (s *Shard) SetDisks(d Disks) { s.selector.disks = d }
 
+// isHidden reports whether key is hidden from hosts.
+func isHidden(key string) bool { return strings.HasPrefix(key, "\x00") }
+
 // needsNoRoom reports whether every disk takes the cells of key. Transactions, sessions and ring changes must be able
 // to end, so that holds for the keys that are hidden from hosts.
-func needsNoRoom(key string) bool { return strings.HasPrefix(key, "\x00") }
+func needsNoRoom(key string) bool { return isHidden(key) }
 
 // largestOwnData returns the size of the value's data or of its intent's, whichever is larger.
 func (v *Value) largestOwnData() int {

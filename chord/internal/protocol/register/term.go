@@ -54,6 +54,13 @@ func (s *Shard) beginTerm() {
 	}
 }
 
+// mustClear reports whether a restore has voided a value. In a clearing configuration, every owner reads each value of
+// a host's key as a tombstone with the same ballot, so owners still agree on what a ballot holds. That includes the
+// cells that it copies from owners that have yet to clear their own.
+func (s *Shard) mustClear(key string, v *Value) bool {
+	return s.placement.Configuration().Clearing() && !isHidden(key) && (!v.IsTombstone() || v.Undo != nil)
+}
+
 // returnToOrigin returns a forwarded operation to its origin, which retries it if the operation may outlive
 // the term.
 func (s *Shard) returnToOrigin(o *op) {

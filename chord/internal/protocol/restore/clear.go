@@ -26,7 +26,7 @@ const (
 var errSilent = errors.New("the member does not answer")
 
 // clear removes everything that hosts have stored in the ring. It returns the members that it could not ask
-// for their leftovers.
+// for their leftovers. If there are any, it leaves the ring in a clearing configuration, in which nothing can be written.
 func (x *run) clear() (missed []ring.Node, err error) {
 	if err := x.forAll(register.SessionPrefix, 0, x.endSession); err != nil {
 		return nil, annotate(err, "end the sessions: ", "")
@@ -47,7 +47,10 @@ func (x *run) clear() (missed []ring.Node, err error) {
 	if err := x.forAll(register.FencePrefix, fenceWeight, x.raiseFence); err != nil {
 		return nil, annotate(err, "fence off the lock holders: ", "")
 	}
-	return missed, nil
+	if len(missed) > 0 {
+		err = x.rename(x.Name+ring.ClearingSuffix, ownerTimeout)
+	}
+	return missed, err
 }
 
 func (x *run) endSession(key string) error {

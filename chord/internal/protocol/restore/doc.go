@@ -16,8 +16,9 @@
 //  4. Fill. It writes the snapshot's keys, and counts the keys in the ring.
 //  5. Open. It removes its name from the configuration by compare-and-set.
 //
-// A member that is down during step 2 keeps the writes that only it had accepted. Such a write was never
-// acknowledged, and can surface only under a key that is not in the snapshot.
+// A member that is down during step 2 keeps the writes that only it had accepted. The restore then passes through a
+// clearing configuration before step 4 (ring.Configuration.Clearing). A member enters every configuration in order, so
+// it voids those writes when it catches up, before it answers in any later epoch.
 //
 // # Standby rings
 //

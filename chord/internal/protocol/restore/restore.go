@@ -12,11 +12,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 )
 
-// These suffixes mark a restore's name while it has changed nothing, and while it deletes what it wrote.
-// They are stored in the configuration, where other restores match them. MaxName is the maximum length of a
-// name without a prefix or a suffix.
+// These suffixes mark a restore's name while it has changed nothing, after ring.ClearingSuffix, and while it
+// deletes what it wrote. They are stored in the configuration, where other restores match them. MaxName is the maximum
+// length of a name without a prefix or a suffix.
 const (
 	checking = ", checking"
+	filling  = ", filling"
 	undoing  = ", undoing"
 	MaxName  = ring.MaxName - len(checking) - len(standby.Updating)
 )
@@ -219,6 +220,11 @@ func (x *run) replace() (res Result, err error) {
 	}
 	if res.Missed, err = x.clear(); err != nil {
 		return res, err
+	}
+	if len(res.Missed) > 0 {
+		if err := x.rename(x.Name+filling, ownerTimeout); err != nil {
+			return res, err
+		}
 	}
 	written, expiring, err := x.fill()
 	if err != nil {

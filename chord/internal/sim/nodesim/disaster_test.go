@@ -101,17 +101,12 @@ func restoreScenario(c *callers) {
 	together(c.running(), c.awaitRestore)
 	c.stormDuring(func() {
 		var began time.Duration
-		var missed []string
 		c.operate("restore", func(n *chord.Instance) (err error) {
 			began = c.now()
-			_, missed, err = n.RestoreWithRecords(within(30*time.Second), ringadmin.RestoreOptions{Replace: true}, snapshot, nil)
+			_, _, err = n.RestoreWithRecords(within(30*time.Second), ringadmin.RestoreOptions{Replace: true}, snapshot, nil)
 			return err
 		})
 		c.checkPairs(writes, c.now(), func(pair, a, b int) {
-			// A member that missed the restore may bring back a write that was never acknowledged.
-			if len(missed) > 0 && pair >= restoredPairs && (writes[a].outcome == history.Indeterminate || writes[b].outcome == history.Indeterminate) {
-				return
-			}
 			if a != b || pair < restoredPairs && a == 0 || a > 0 && writes[a].done < began {
 				c.failf("safety", "pair %d is %d, %d after the restore", pair, a, b)
 			}
