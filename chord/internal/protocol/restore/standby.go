@@ -12,7 +12,7 @@ func (x *run) checkStandby(conf *ring.Configuration) error {
 	owner, final := conf.Restoring, *conf
 	final.Restoring = x.Hold
 	switch {
-	case x.Hold != "" && (standby.PointOf(x.Hold) == "" || final.Validate() != nil):
+	case x.Hold != "" && (standby.PointOf(x.Hold) == "" || final.Validate() != nil || final.Clearing()):
 		return backend.Errorf(backend.Invalid, "", "%.200q describes no standby; nothing was changed", x.Hold)
 	case x.From != "" && standby.PointOf(owner) != x.From:
 		return backend.Errorf(backend.Conflict, "", "the ring is no longer a standby at the point that these changes follow; nothing was changed")
