@@ -34,12 +34,14 @@ func (m *certCommand) readArchivedCA() (*pki.Authority, error) {
 		return nil, err
 	}
 	m.archived = map[string][]byte{}
+	room := int64(len(packed)) // Only sparse files can be larger than the archive.
 	for archive := tar.NewReader(bytes.NewReader(packed)); ; {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err == nil && header.Size <= int64(len(packed)) { // Only a sparse file can be larger.
+		if err == nil && header.Size <= room {
+			room -= header.Size
 			m.archived[path.Clean(header.Name)], err = io.ReadAll(archive)
 		}
 		if err != nil {

@@ -76,6 +76,9 @@ func (p *opParser) parse() (ops []backend.TxnOp, lines []int, err error) {
 		if token, err := p.token(); err != nil || token != json.Delim('{') {
 			return nil, nil, fmt.Errorf("operation %d: expected a JSON object, as in %s", len(ops), opExample)
 		}
+		if len(ops) == backend.MaxTxnOps {
+			return nil, nil, fmt.Errorf("the transaction has too many operations: the limit is %d; split it", backend.MaxTxnOps)
+		}
 		lines = append(lines, p.line)
 		op, err := p.parseOp()
 		if err != nil {

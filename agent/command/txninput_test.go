@@ -79,3 +79,12 @@ func FuzzTxnInput(f *testing.F) {
 		require.Len(t, lines, len(ops))
 	})
 }
+
+func TestTxnInputEndsAtTheFirstOperationTooMany(t *testing.T) {
+	ops, _, err := parseTxnInput("[" + strings.Repeat("{},", backend.MaxTxnOps-1) + "{}]")
+	require.NoError(t, err)
+	require.Len(t, ops, backend.MaxTxnOps)
+
+	_, _, err = parseTxnInput("[" + strings.Repeat("{},\n", 10*backend.MaxTxnOps) + "{}]")
+	require.ErrorContains(t, err, "line 129: the transaction has too many operations: the limit is 128")
+}

@@ -19,6 +19,9 @@ const MaxFile = 1 << 20
 
 // ParseFile parses HCL text of key = value lines, or its JSON equivalent. Errors refer to the file by name.
 func ParseFile(name string, text []byte) (hcl.Attributes, error) {
+	if err := checkCost(name, text); err != nil {
+		return nil, err
+	}
 	var file *hcl.File
 	var diags hcl.Diagnostics
 	hint := `write each setting once, on a line of its own, as key = "value"`
