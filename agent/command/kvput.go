@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 // condition is the value of the -cas flag.
@@ -155,7 +156,8 @@ func (s *streams) value(key string, typed []string, file string, agent *httpapi.
 func (s *streams) explainAt(key, value string) {
 	name, ok := strings.CutPrefix(value, "@")
 	if info, err := os.Stat(name); ok && err == nil && info.Mode().IsRegular() {
-		fmt.Fprintf(s.stderr, "storing the literal text %q; to store the file's contents, run: chord-plugin kv put %s -file %s\n", value, key, name)
+		fmt.Fprintf(s.stderr, "storing the literal text %q; to store the file's contents, run: chord-plugin kv put -file %s %s\n",
+			value, shell.Quote(name), shell.Operands(key))
 	}
 }
 

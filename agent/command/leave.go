@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 func newLeave(s *streams) *command {
@@ -96,7 +96,7 @@ func (a *clientFlags) checkCopiesWithout(ctx context.Context, agent *httpapi.Cli
 	if len(down) > 0 {
 		slices.Sort(down)
 		return fmt.Errorf("without %q, the zones would allow %d copies of each key instead of %d, some of them on members that are down; start those members, or remove them first: chord-plugin remove %s. Nothing was changed",
-			leaver.Name, after.Copies(), before.Copies(), strings.Join(down, " "))
+			leaver.Name, after.Copies(), before.Copies(), shell.Operands(down...))
 	}
 	_, err = fmt.Fprintf(a.stderr, "warning: without %q, the zones allow %d copies of each key instead of %d\n", leaver.Name, after.Copies(), before.Copies())
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 const (
@@ -61,7 +62,7 @@ fence with every write.`
 		}
 		program, err := exec.LookPath(args[1])
 		if err != nil && strings.Contains(args[1], " ") {
-			return usagef("program %q not found; remove the quotes, or run it in a shell: -- sh -c %q", args[1], args[1])
+			return usagef("program %q not found; remove the quotes, or run it in a shell: -- sh -c %s", args[1], shell.Quote(args[1]))
 		}
 		if err != nil {
 			return usagef("cannot run %q: %w", args[1], err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 )
 
@@ -13,7 +14,11 @@ import (
 // a plugin unasked. Any other command may be meant for an agent that is down, so its error merely names the plugins.
 func (a *clientFlags) pluginOr(onDefault target) (target, error) {
 	dirs := a.pluginsInMemory()
-	choices := "-data-dir " + strings.Join(dirs, " or -data-dir ")
+	var flags []string
+	for _, dir := range dirs {
+		flags = append(flags, "-data-dir "+shell.Quote(dir))
+	}
+	choices := strings.Join(flags, " or ")
 	switch {
 	case len(dirs) == 0:
 	case !a.inHost:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 // Options are the ways past refusals.
@@ -239,7 +240,7 @@ func (p *Plan) planBinary() error {
 	running, err := os.ReadFile(m.Executable)
 	if err == nil && !bytes.Equal(installed, running) {
 		return fmt.Errorf("%s is another build than this one. Run setup with that one, or first replace it: install %s %s",
-			target, m.Executable, target)
+			target, shell.Quote(m.Executable), target)
 	}
 	return err
 }

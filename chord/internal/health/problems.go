@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -123,7 +124,7 @@ func remedyInMemory(conf *ring.Configuration, live liveness, allInMemory bool) s
 	switch {
 	case len(survivors) > 0:
 		remedy += fmt.Sprintf(" To keep the keys that the others hold, run chord-plugin remove -force %s at %s.",
-			strings.Join(namesWithout(conf.All(), live.alive), " "), survivors[0])
+			shell.Operands(namesWithout(conf.All(), live.alive)...), survivors[0])
 	case !allInMemory:
 		remedy += " Start any members that have a disk, and see remove -force."
 	}
@@ -185,7 +186,7 @@ func (mon *Monitor) diskProblems() (all []problem.Problem) {
 	if s := mon.core.Store; s != nil {
 		for _, path := range s.StoresSetAside() {
 			all = append(all, problem.StoreSetAside.About(path, "this member set a damaged store aside in %s, and started "+
-				"over. Check the disk. Once chord-plugin verify succeeds, delete it with: chord-plugin discard %[1]s", path))
+				"over. Check the disk. Once chord-plugin verify succeeds, delete it with: chord-plugin discard %s", path, shell.Operands(path)))
 		}
 	}
 	if why := mon.repair.DamageProblem(); why != "" {

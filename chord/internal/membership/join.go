@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 // joinRetryInterval is how often a node repeats its request to join.
@@ -93,7 +94,7 @@ func (r *Reconfigurer) checkJoinName(conf *ring.Configuration, m ring.Member) er
 			return fmt.Errorf("the name %q belongs to a live member; give this node another name or, if it replaces that member, wait until that member is declared dead", m.Name)
 		}
 		if r.opts.ReapAfter < 0 {
-			return fmt.Errorf("the name %q belongs to a member that is down, and dead_member_reap_after is off; remove that member first: chord-plugin remove %s", m.Name, m.Name)
+			return fmt.Errorf("the name %q belongs to a member that is down, and dead_member_reap_after is off; remove that member first: chord-plugin remove %s", m.Name, shell.Operands(m.Name))
 		}
 	}
 	return nil

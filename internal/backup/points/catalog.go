@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 // A Point is a state of a ring that has been saved.
@@ -199,7 +200,7 @@ func (c *Catalog) isNamed(ring string) bool {
 func describeRings(all []*Catalog) string {
 	var text strings.Builder
 	for _, c := range all {
-		fmt.Fprintf(&text, "\n  -ring %q, from %s to %s", c.Ring, FormatTime(c.points[0].At), FormatTime(c.Newest().At))
+		fmt.Fprintf(&text, "\n  -ring %s, from %s to %s", shell.Quote(c.Ring), FormatTime(c.points[0].At), FormatTime(c.Newest().At))
 	}
 	return text.String()
 }

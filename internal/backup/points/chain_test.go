@@ -213,7 +213,7 @@ func TestSeveralRingsNeedAChoice(t *testing.T) {
 	})
 	for _, ring := range []string{"", "prod", "other"} {
 		_, err := ChooseRing(all, ring, time.Time{})
-		require.ErrorContains(t, err, `-ring "bbbbbbbb-prod", from 2027-01-02T00:00:00.000Z`)
+		require.ErrorContains(t, err, `-ring bbbbbbbb-prod, from 2027-01-02T00:00:00.000Z`)
 	}
 	require.Error(t, all[0].CheckNotSuperseded(all))
 	require.NoError(t, all[1].CheckNotSuperseded(all))

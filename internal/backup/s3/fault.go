@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 var errNoObject = errors.New("no such object")
@@ -191,7 +193,7 @@ func (f *folder) blame(verb string, err error) error {
 	case noBucket:
 		return fmt.Errorf("the bucket %q does not exist; create it, or check the URL and AWS_ENDPOINT_URL", f.bucket)
 	case noObject:
-		return fmt.Errorf("%w; see chord-plugin snapshot list %s", errNoObject, f.Path(""))
+		return fmt.Errorf("%w; see chord-plugin snapshot list %s", errNoObject, shell.Operands(f.Path("")))
 	case noUpload:
 		return fmt.Errorf("%w; another client or a lifecycle rule has aborted the upload", err)
 	case archived:

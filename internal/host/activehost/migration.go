@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -13,7 +14,7 @@ const (
 	unfinishedMigrationIn = "an import or operator migrate has not finished copying keys into the ring, so no server can start. " +
 		"A move from Raft storage needs import vault-raft on all stopped servers at once. " +
 		"If an import has stopped, run it again. Finish operator migrate with -start, or run " +
-		"chord-plugin kv delete -recurse -yes %q and repeat it; see " +
+		"chord-plugin kv delete -recurse -yes %s and repeat it; see " +
 		`"Repeat or finish a migration" in docs/migration.md`
 	unfinishedMigrationOut = "operator migrate has locked the keys under %q to copy them out of the ring, so no server " +
 		"can start. If it is not running, run it with -reset"
@@ -35,7 +36,7 @@ func Migrations(ctx context.Context, ring Ring, own ...string) (problems []probl
 			return nil, err
 		case mark == nil:
 		case hostkeys.IsDestinationMark(mark.Value):
-			problems = append(problems, problem.MigrationUnfinished.About(prefix, unfinishedMigrationIn, prefix))
+			problems = append(problems, problem.MigrationUnfinished.About(prefix, unfinishedMigrationIn, shell.Operands(prefix)))
 		default:
 			problems = append(problems, problem.MigrationSourceLocked.About(prefix, unfinishedMigrationOut, prefix))
 		}

@@ -45,5 +45,5 @@ func TestMigrationsAdviseByDirection(t *testing.T) {
 	require.Contains(t, problems[0].Message, "-reset")
 	require.NotContains(t, problems[0].Message, "delete")
 	require.Equal(t, problem.MigrationUnfinished, problems[1].Kind)
-	require.Contains(t, problems[1].Message, `kv delete -recurse -yes "prod/"`)
+	require.Contains(t, problems[1].Message, `kv delete -recurse -yes prod/ and`)
 }

@@ -20,7 +20,7 @@ const module = "github.com/chord-plugin/chord-plugin"
 // with a slash stands for all packages below it.
 var pure = []string{"chord/ring", "chord/internal/protocol/", "internal/backup/increment"}
 
-var belowPure = []string{"backend", "internal/backup/standby", "internal/base/diskspace", "internal/base/phrase", "internal/base/ringkeys"}
+var belowPure = []string{"backend", "internal/backup/standby", "internal/base/diskspace", "internal/base/phrase", "internal/base/ringkeys", "internal/base/shell"}
 
 // pureLibraries are the exceptions among the libraries: data structures that use no clock, goroutine or I/O.
 var pureLibraries = []string{"github.com/google/btree"}

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/shell"
 )
 
 // Dead members are reaped once they are due, or replaced earlier by joining members. A zone is lost if all of
@@ -186,7 +186,7 @@ func CheckRemoval(s *ring.Side, drop []ring.ID, up func(ring.Member) bool) error
 		stay := slices.DeleteFunc(slices.Clone(z.Members), dropped)
 		if len(stay) > 0 && len(stay) < len(z.Members) && !slices.ContainsFunc(z.Members, up) {
 			return fmt.Errorf("all of zone %s is down, and removing only part of it would leave %d copies of each key, counting those on %s; remove the zone in one change: chord-plugin remove %s",
-				z.Name, rest.Copies(), names(stay), strings.Join(sortedNames(z.Members), " "))
+				z.Name, rest.Copies(), names(stay), shell.Operands(sortedNames(z.Members)...))
 		}
 	}
 	return nil
