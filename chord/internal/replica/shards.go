@@ -53,6 +53,16 @@ func (c storeCells) Load(key string) (register.Cell, error) {
 	return cell, err
 }
 
+// LoadBallot implements register.Ballots.
+func (c storeCells) LoadBallot(key string) (register.Ballot, error) {
+	ballot, err := c.store.LoadBallot(key)
+	if errors.Is(err, register.ErrUnreadable) {
+		cell, err := c.Load(key) // for its barriers
+		return cell.Accepted, err
+	}
+	return ballot, err
+}
+
 // Drivers returns the drivers of all shards, or nil before the node has a configuration.
 func (r *Replica) Drivers() []*Driver {
 	if drivers := r.shards.Load(); drivers != nil {

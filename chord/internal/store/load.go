@@ -18,15 +18,23 @@ var keyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // that is written but not yet synced; see the package comment. The caller owns the returned data. A read
 // that depends on a damaged block returns register.ErrUnreadable, with a cell that has only the ballot of the
 // lost one, if that is known. Any other read error, or an undecodable cell, fails the store.
-func (s *Store) Load(key string) (register.Cell, bool, error) {
-	cell, ok, err := s.loadCell(key)
+func (s *Store) Load(key string) (register.Cell, bool, error) { return s.loadPart(key, false) }
+
+// LoadBallot is Load for a caller that needs only the ballot. It does not copy a large value.
+func (s *Store) LoadBallot(key string) (register.Ballot, error) {
+	cell, _, err := s.loadPart(key, true)
+	return cell.Accepted, err
+}
+
+func (s *Store) loadPart(key string, ballotOnly bool) (register.Cell, bool, error) {
+	cell, ok, err := s.loadCell(key, ballotOnly)
 	if err != nil {
 		return register.Cell{Accepted: cell.Accepted}, false, fmt.Errorf("store: load: %w", err)
 	}
 	return cell, ok, nil
 }
 
-func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
+func (s *Store) loadCell(key string, ballotOnly bool) (cell register.Cell, ok bool, err error) {
 	if err := s.acquire(); err != nil {
 		return cell, false, err
 	}
@@ -40,6 +48,11 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	*buf = appendCellKey((*buf)[:0], key)
 	var b []byte
 	ok, err = s.lookup(*buf, func(v []byte) error {
+		if ballotOnly && len(v) > maxCachedCell {
+			front, err := register.DecodeFront(v)
+			cell.Accepted = front.Accepted
+			return err
+		}
 		b = bytes.Clone(v)
 		cell, err = register.DecodeCell(b)
 		return err
@@ -50,7 +63,9 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	case err != nil:
 		return register.Cell{}, false, err
 	}
-	s.cache.fill(key, b, writes)
+	if b != nil || !ok {
+		s.cache.fill(key, b, writes)
+	}
 	return cell, ok, nil
 }
 

@@ -46,8 +46,11 @@ func TestLoadFindsTheLastWrite(t *testing.T) {
 		s.cache.release()
 		for i := range keys {
 			key, got := fmt.Sprint("k", i), uint64(0)
+			ballot, err := s.LoadBallot(key)
+			require.NoError(t, err)
 			c, exists, err := s.Load(key)
 			require.NoError(t, err)
+			require.Equal(t, c.Accepted, ballot)
 			if exists {
 				got = numberOf(c)
 			}

@@ -139,11 +139,19 @@ func (a *acceptor) evict() {
 // load returns the cell that this acceptor has accepted for key, and the sequence number of the write that
 // persists it. The number is 0 if no write is pending. ok is false if the cell is unreadable or the shard
 // has stopped.
-func (s *Shard) load(key string) (c Cell, seq uint64, ok bool) {
+func (s *Shard) load(key string) (c Cell, seq uint64, ok bool) { return s.loadPart(key, false) }
+
+// loadPart is load, except that the cell may lack its value if ballotOnly is set.
+func (s *Shard) loadPart(key string, ballotOnly bool) (c Cell, seq uint64, ok bool) {
 	if p, there := s.pending[key]; there {
 		return p.cell, p.seq, true
 	}
-	c, err := s.cfg.Cells.Load(key)
+	var err error
+	if ballots, has := s.cfg.Cells.(Ballots); has && ballotOnly {
+		c.Accepted, err = ballots.LoadBallot(key)
+	} else {
+		c, err = s.cfg.Cells.Load(key)
+	}
 	if err != nil {
 		if !errors.Is(err, ErrUnreadable) {
 			s.err = err
@@ -297,7 +305,7 @@ func (s *Shard) onRead(from ring.Node, m *Message) {
 	if !s.owns(m.Key) || s.parkRead(from, m) {
 		return
 	}
-	cell, seq, ok := s.load(m.Key)
+	cell, seq, ok := s.loadPart(m.Key, m.Digest)
 	if !ok {
 		return
 	}

@@ -15,6 +15,12 @@ type Cells interface {
 	Load(key string) (Cell, error)
 }
 
+// Ballots is an optional interface of Cells that can find the ballot of a cell without copying its value.
+type Ballots interface {
+	// LoadBallot returns the ballot of the cell that Load would return, with the same errors.
+	LoadBallot(key string) (Ballot, error)
+}
+
 // Config configures a Shard. Numeric fields that are zero take their defaults. The timeouts grow with
 // the distance between the members; see Shard.SetRoundTrips.
 type Config struct {
