@@ -6,7 +6,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
-	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -32,7 +31,7 @@ func (t *Tx) checkRoom(key string, size int) error {
 // an existing key, such as a trim, when the put fails.
 func (t *Tx) grows(key string, size int) bool {
 	old, err := t.Get(t.s.closeCtx, key)
-	return err == nil && (old == nil || size > diskspace.LargestRewrite(len(old.Value)))
+	return err == nil && outgrows(old, size)
 }
 
 // lacksRoom reports whether full disks may leave a key without a quorum that takes new data.
@@ -71,10 +70,7 @@ func (s *Store) yieldIfApplied(t *term, writes *txWrites, cause error) {
 	}
 	for key := range writes.latest {
 		if hostkeys.IsAppliedEarly(key, true) {
-			s.log.Error("giving up the lock, because this server may be using a key or setting that has not been stored",
-				"key", key, "error", cause)
-			s.endTerm(t)
-			s.abandonLock(t.held)
+			s.giveUp(t, "this server may be using a key or setting that has not been stored", "key", key, "error", cause)
 			return
 		}
 	}

@@ -37,6 +37,21 @@ const (
 	// deposeTrim: the host counts a transit key as trimmed, although its archive has been restored.
 	deposeTrim
 
+	// repeatRefused: a host reports success for a revocation that the storage has refused once.
+	repeatRefused
+	// endRefused: it does so if the storage keeps refusing it.
+	endRefused
+	// keepEssential: it does so under overload, and on an exhausted disk.
+	keepEssential
+	// sendEssential: it does so if its client has left before the write was sent.
+	sendEssential
+	// failNewData: any client can end a term by writing to a full disk.
+	failNewData
+	// spareOverload: a storage that sheds some of its load causes a failover.
+	spareOverload
+	// limitWaiting: refused writes take the connection with which the host would renew its lock.
+	limitWaiting
+
 	// fenceOffUnknown: a write that has been reported as failed takes effect later.
 	fenceOffUnknown
 	// endUndecided: the host goes on although a write may or may not have taken effect.

@@ -21,6 +21,14 @@ var ruleNames = [...]string{
 	keepTrim:       "keep-trim",
 	deposeTrim:     "depose-trim",
 
+	repeatRefused: "repeat-refused",
+	endRefused:    "end-refused",
+	keepEssential: "keep-essential",
+	sendEssential: "send-essential",
+	failNewData:   "fail-new-data",
+	spareOverload: "spare-overload",
+	limitWaiting:  "limit-waiting",
+
 	fenceOffUnknown: "fence-off-unknown",
 	endUndecided:    "end-undecided",
 	validateCommit:  "validate-commit",

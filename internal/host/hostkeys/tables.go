@@ -85,6 +85,14 @@ func IsLease(key string) bool { return strings.HasPrefix(withoutNamespace(key), 
 // counts one of its limited uses.
 func IsToken(key string) bool { return strings.HasPrefix(withoutNamespace(key), "sys/token/id/") }
 
+var transitKey = regexp.MustCompile(`^logical/[^/]+/(archive|policy)/[^/]+$`)
+
+// IsEssential reports whether a failed put of a key can leave a server in a wrong state that a second request does not
+// repair. It takes a token for revoked, has stored half of a transit key, or goes on with what IsAppliedEarly.
+func IsEssential(key string, inTransaction bool) bool {
+	return IsToken(key) || transitKey.MatchString(withoutNamespace(key)) || IsAppliedEarly(key, inTransaction)
+}
+
 // ChildrenOfToken returns the folder that names the children of a token. A token with limited uses cannot have any.
 func ChildrenOfToken(key string) (folder string) {
 	return strings.Replace(key, "sys/token/id/", "sys/token/parent/", 1) + "/"

@@ -25,7 +25,7 @@
 //   - No table has a duplicate, and at rest a server's memory matches the storage (socket_table_test.go).
 //   - The answers that a transaction has got before an error form a snapshot too. At an active server without a mirror,
 //     each answer is judged alone.
-//   - Neither a small pool nor a hang-up on a write that can be reverted causes a failover.
+//   - Neither a small pool, nor load shedding, nor a hang-up on a write that can be reverted causes a failover.
 //
 // Virtual time passes only while all goroutines wait, so the simulation cannot stall a write between the socket's check
 // of its term and the choice of its fence. Only TestNextTermWaitsForWrites in package pgsocket covers that.

@@ -28,6 +28,8 @@ type Faults struct {
 	Late, LateWrites int
 	// Unknown fails a write with UnknownOutcome. It takes effect at once, later or never.
 	Unknown int
+	// Refused fails a write of the clients with NotReady, as under overload.
+	Refused int
 	// Partial makes a result of the feed incomplete, Extra adds keys that have not changed, and TooOld rejects the cursor.
 	Partial, Extra, TooOld int
 }
@@ -110,6 +112,19 @@ func call[T any](ctx context.Context, l *link, failure backend.Code, f func(cont
 	return none, backend.WithContextError(ctx, backend.Errorf(failure, "", "the simulated link has lost the call"))
 }
 
+var errRefused = backend.Errorf(backend.NotReady, "", "the simulated storage has refused the write")
+
+// refuses reports whether the storage refuses a write, which takes a round trip.
+func (l *link) refuses(ctx context.Context) bool {
+	if !l.c.oneIn(l.c.faults.Load().Refused) {
+		return false
+	}
+	wait(ctx, 2*l.c.cfg.Delay)
+	return true
+}
+
+func setsKey(op backend.TxnOp) bool { return op.Verb == backend.VerbSet || op.Verb == backend.VerbCAS }
+
 // send is call for a write without a result.
 func (l *link) send(ctx context.Context, f func(context.Context) error) error {
 	_, err := call(ctx, l, backend.UnknownOutcome, func(ctx context.Context) (struct{}, error) { return struct{}{}, f(ctx) })
@@ -125,14 +140,23 @@ func (l *link) List(ctx context.Context, q backend.ListQuery) (*backend.ListResu
 }
 
 func (l *link) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	if l.refuses(ctx) {
+		return 0, errRefused
+	}
 	return call(ctx, l, backend.UnknownOutcome, func(ctx context.Context) (uint64, error) { return l.Storage.Put(ctx, key, value, opts) })
 }
 
 func (l *link) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
+	if l.refuses(ctx) {
+		return errRefused
+	}
 	return l.send(ctx, func(ctx context.Context) error { return l.Storage.Delete(ctx, key, opts) })
 }
 
 func (l *link) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if slices.ContainsFunc(ops, setsKey) && l.refuses(ctx) {
+		return nil, errRefused
+	}
 	ops = slices.Clone(ops)
 	return call(ctx, l, backend.UnknownOutcome, func(ctx context.Context) (*backend.TxnResult, error) { return l.Storage.Txn(ctx, ops) })
 }

@@ -25,6 +25,8 @@ var caughtBy = map[string][]string{
 	"adapter/feed":      {"complete"},
 	"adapter/rescans":   {"cursor-first", "rescan"},
 	"adapter/unknown":   {"settle"},
+	"adapter/refusals":  {"repeat-refused"},
+	"socket/refusals":   {"end-refused"},
 	"adapter/takeovers": {"same-holder", "fence-first"},
 	"adapter/pauses":    {"lease"},
 	"adapter/feedless":  {"floor", "hold"},

@@ -1,6 +1,7 @@
 package hostsim
 
 import (
+	"errors"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -19,6 +20,7 @@ var scenarios = []scenario{
 	{"feed", Faults{Late: 60, Partial: 2}, func(w *world) { w.repeat(6, (*world).StepDown) }},
 	{"rescans", Faults{Late: 30, TooOld: 4}, (*world).createSettings},
 	{"unknown", Faults{Late: 60, Unknown: 20, Extra: 2}, (*world).idle},
+	{"refusals", Faults{Refused: 3}, (*world).refuseWrites},
 	{"takeovers", Faults{Late: 40, Extra: 2}, func(w *world) { w.repeat(6, (*world).evict, (*world).evict, (*world).StepDown) }},
 	{"pauses", Faults{}, func(w *world) { w.pauseStandbys(); w.pauseActive() }},
 	{"feedless", Faults{}, (*world).loseFeed},
@@ -28,6 +30,20 @@ var scenarios = []scenario{
 }
 
 func (w *world) idle() { w.wait(6 * time.Second) }
+
+// refuseWrites has the storage shed some writes, and then refuse all until the active server has given up its lock.
+func (w *world) refuseWrites() {
+	w.awaitCommits()
+	w.JudgeNoFailover(func(string) { w.idle() })
+	old := w.active()
+	w.faults.Store(&Faults{Refused: 1})
+	w.await(func() error {
+		if old != nil && old.holds() {
+			return errors.New("a server that cannot write is still active")
+		}
+		return nil
+	})
+}
 
 // createSettings makes foreign writes so often that some fall into each scan. No later write repairs a missed one.
 func (w *world) createSettings() {

@@ -3,6 +3,7 @@ package hostsim
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -37,6 +38,9 @@ func (r *role) write() {
 	err := do(ctx, w)
 	if mustFail && err == nil {
 		c.failf("safety", "%v has succeeded, although its server had read a write that was then reverted", w)
+	}
+	if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), errRefused.Message) {
+		c.failf("safety", "%v has been refused, and its server is still active", w)
 	}
 	w.markSent()
 	c.cfg.Logf("%v after reading %v: %v", w, w.reads, err)

@@ -63,7 +63,7 @@ func (c *conn) write(r result, store func(context.Context) error) error {
 	if holds(writeAfterAnswer) {
 		c.host.awaitAnswered()
 	}
-	err := c.host.write(ctx, c.term, func() error { return store(ctx) })
+	err := c.host.write(ctx, c.term, c.essential, func() error { return store(ctx) })
 	switch {
 	case err == nil:
 	case c.answered && holds(tellDiverged):
@@ -117,6 +117,7 @@ func (c *conn) isAtomicHost() bool {
 
 // noteKey records a key that the current write or transaction changes.
 func (c *conn) noteKey(key string) {
+	c.essential = c.essential || hostkeys.IsEssential(key, c.tx != nil)
 	switch {
 	case hostkeys.IsAppliedEarly(key, c.tx != nil):
 		c.appliedEarly = true
@@ -136,10 +137,13 @@ const (
 
 // depose ends a term, which may be nil or over, because of a write that has failed in the eyes of the host.
 func (s *Server) depose(term *claim, reason string) {
-	if term != nil && term.held.Err() == nil {
-		s.cfg.Log.Warn("the server must step down, because it stopped waiting for a write, or the write failed", "reason", reason)
-		term.diverge()
+	if term == nil {
+		return
 	}
+	if term.held.Err() == nil {
+		s.cfg.Log.Warn("the server must step down, because it stopped waiting for a write, or the write failed", "reason", reason)
+	}
+	term.diverge()
 }
 
 // isPredictable reports whether the column for pgx applies.

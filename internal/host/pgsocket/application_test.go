@@ -169,7 +169,7 @@ func TestNewKeyReplacesNoOther(t *testing.T) {
 
 func TestRefusedNewKeyEndsNoTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := startActive(t, txnRing{newRing(t), func() error { return errOverloaded }}, hostsql.OpenBao)
+		s := startActive(t, txnRing{newRing(t), func() error { return errNoRoom }}, hostsql.OpenBao)
 		tx, err := createKey(t.Context(), s.Host, mount, "new")
 		require.Error(t, err)
 		require.NoError(t, tx.Rollback())

@@ -54,6 +54,8 @@ type claim struct {
 	refusesLeases atomic.Bool
 	// diverged is set if the term has ended because the host's memory may differ from the storage.
 	diverged atomic.Bool
+	// delayed counts the calls of delayFailure.
+	delayed atomic.Int64
 	// silence releases the claim of a host that has stopped asking.
 	silence *time.Timer
 	// writes tracks the writes in progress. One is added only under Server.mu, while held lasts.

@@ -3,6 +3,8 @@ package pgsocket
 import (
 	"context"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // With storage "cockroachdb", Vault reads the answer to every write unless it dies. So its writes need no receipt, and
@@ -18,7 +20,9 @@ func (c *conn) cockroachGet(ctx context.Context, a args) (result, error) {
 func (c *conn) cockroachPut(_ context.Context, a args) (result, error) {
 	key, value := a.text(0), a[1]
 	c.host.noteWrite(key)
+	c.essential = hostkeys.IsEssential(key, false)
 	err := c.writeWithoutReceipt(func(ctx context.Context) error { return c.host.store.Put(ctx, key, value, false) })
+	c.term.delayFailure(c.wanted, key, err)
 	return affected(insert, true), c.host.explainWrite(key, err)
 }
 
@@ -30,7 +34,7 @@ func (c *conn) cockroachDelete(_ context.Context, a args) (result, error) {
 // writeWithoutReceipt makes a write, and ends the term if the driver gives up before its next request.
 func (c *conn) writeWithoutReceipt(store func(context.Context) error) error {
 	c.delivery.expectNoCancel(c.term)
-	err := c.host.write(c.wanted, c.term, func() error { return store(c.wanted) })
+	err := c.host.write(c.wanted, c.term, c.essential, func() error { return store(c.wanted) })
 	if c.wanted.Err() == nil {
 		return err
 	}

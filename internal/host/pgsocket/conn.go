@@ -88,8 +88,9 @@ type conn struct {
 	txBegan time.Time
 	// txUsed is set by the first statement within the transaction, and txWrote by its first write.
 	txUsed, txWrote bool
-	// appliedEarly is set if hostkeys.IsAppliedEarly is true of a key of the current write or transaction.
-	appliedEarly bool
+	// essential and appliedEarly are set if hostkeys.IsEssential and IsAppliedEarly are true of a key of the current write
+	// or transaction.
+	essential, appliedEarly bool
 	// rotatesPassword is set instead if the current write must stay, but must not end the term; see rotation.go.
 	rotatesPassword bool
 }
@@ -265,7 +266,7 @@ func (c *conn) run(st *statement, a args) (result, error) {
 		h.statements++
 		c.statement = h.statements
 		if c.tx == nil || !holds(txTerm) {
-			c.term, c.appliedEarly, c.rotatesPassword = h.term, false, false
+			c.term, c.essential, c.appliedEarly, c.rotatesPassword = h.term, false, false, false
 		}
 		c.s.mu.Unlock()
 	}

@@ -221,12 +221,12 @@ func TestAbandonedKeyEndsTheTerm(t *testing.T) {
 func TestRefusedKeyEndsTheTerm(t *testing.T) {
 	for key, staysActive := range map[string]bool{transitKey: false, mount + mountID + "/versions/a": true} {
 		synctest.Test(t, func(t *testing.T) {
-			ring := txnRing{newRing(t), func() error { return backend.Errorf(backend.NotReady, "", "overloaded") }}
+			ring := txnRing{newRing(t), func() error { return errNoRoom }}
 			ring.storeOld(t, key)
 			s := startActive(t, ring, hostsql.OpenBao)
 			tx, err := s.Begin(t.Context(), false)
 			require.NoError(t, err)
-			require.NoError(t, tx.Put(t.Context(), key, []byte("new")))
+			require.NoError(t, tx.Put(t.Context(), key, []byte("larger")))
 			require.Error(t, tx.Commit(t.Context()))
 			require.Equal(t, staysActive, s.agent.state() == ringadmin.HostActive, key)
 		})

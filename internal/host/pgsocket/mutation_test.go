@@ -58,6 +58,17 @@ var caughtBy = map[string]string{
 	"prefix-fence":  "TestFenceAppliesToAllWritesOfOneKeyspace",
 	"limit-backlog": "TestAbandonedWritesLeaveRoomForOtherRequests",
 
+	"await-backlog":       "TestRevocationWaitsForTheBacklog",
+	"tell-before-failure": "TestHostIsToldBeforeARevocationFails",
+
+	"repeat-refused": "TestRefusedWrite",
+	"end-refused":    "TestRefusedWrite",
+	"keep-essential": "TestRefusedWrite",
+	"fail-new-data":  "TestRefusedWrite",
+	"spare-overload": "TestSheddingCausesNoFailover",
+	"limit-waiting":  "TestSheddingCausesNoFailover",
+	"send-essential": "TestAbandonedRevocationIsStoredAfterItsTurn",
+
 	"await-receipt":       "TestFateOfAnAnswer",
 	"check-discarded":     "TestFateOfAnAnswer",
 	"check-canceled":      "TestFateOfAnAnswer",

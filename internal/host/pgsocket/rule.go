@@ -68,6 +68,10 @@ const (
 	prefixFence
 	// limitBacklog: abandoned writes take memory without bound.
 	limitBacklog
+	// awaitBacklog: that bound fails a revocation, which the host then reports as done.
+	awaitBacklog
+	// tellBeforeFailure: so it does with one that has failed with its term, until it steps down.
+	tellBeforeFailure
 
 	// awaitReceipt: a host that stops waiting just before the answer arrives goes on without the write.
 	awaitReceipt

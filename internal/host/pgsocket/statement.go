@@ -213,6 +213,7 @@ func (c *conn) put(ctx context.Context, a args) (result, error) {
 	}
 	c.noteKey(key)
 	err := c.write(r, func(ctx context.Context) error { return c.host.store.Put(ctx, key, value, false) })
+	c.term.delayFailure(c.wanted, key, err)
 	return r, c.host.explainWrite(key, err)
 }
 

@@ -64,7 +64,7 @@ func (h *host) openStore() error {
 	}{h.keys, labeledSessions{cfg.Node, h.sessionLabel}}, cfg.Clock)
 
 	var b backend.Backend = storage{h.keys, h.keeper, h}
-	if admin, ok := cfg.Node.(ringadmin.Admin); ok { // The Store asks it whether another server could do better.
+	if admin, ok := cfg.Node.(ringadmin.Admin); ok { // The Store asks it whether the disks are full.
 		b = struct {
 			storage
 			ringadmin.Admin

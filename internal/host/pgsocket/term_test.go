@@ -68,6 +68,7 @@ func (r *scriptedRing) Changes(ctx context.Context, q backend.ChangesQuery) (*ba
 
 var (
 	errOverloaded = backend.Errorf(backend.NotReady, "", "overloaded")
+	errNoRoom     = &backend.Error{Code: backend.NotReady, Message: "no room", Answered: 3, Owners: 3}
 	errLost       = backend.Errorf(backend.UnknownOutcome, "", "lost")
 )
 
@@ -284,7 +285,7 @@ func TestAbandonedSettingThatIsRefusedEndsTheTerm(t *testing.T) {
 			ring := newScriptedRing(t)
 			ring.put = func(func() error) error {
 				sleep(t.Context(), 2*time.Second)
-				return errOverloaded
+				return errNoRoom
 			}
 			s := startActive(t, ring, hostsql.Vault)
 			s.abandon(key, "new")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
@@ -19,11 +20,24 @@ var errUnknownPast = fmt.Errorf("the agent has restarted, and this server has no
 var errBacklog = errors.New("nothing was written, because too many writes whose clients gave up are still waiting for " +
 	"the ring; try again later, and check chord-plugin status")
 
+const (
+	// backlogPause is how often an essential write checks whether the backlog has room for it.
+	backlogPause = 50 * time.Millisecond
+	// maxDelayedFailures leaves the host a connection for the renewal through which it is told.
+	maxDelayedFailures = 16
+)
+
 // write calls send if a write that began in term may still be made. The term is nil if the host had never been active
-// here. The Store then protects the active server and the keyring.
-func (h *host) write(ctx context.Context, term *claim, send func() error) error {
-	if h.s.abandoned.Load() >= int64(h.s.cfg.MaxConns) && holds(limitBacklog) {
-		return errBacklog
+// here. The Store then protects the active server and the keyring. See hostkeys.IsEssential for essential.
+func (h *host) write(ctx context.Context, term *claim, essential bool, send func() error) error {
+	for h.s.abandoned.Load() >= int64(h.s.cfg.MaxConns) && holds(limitBacklog) {
+		if term != nil && term.held.Err() != nil {
+			break // The write fails below.
+		}
+		if term == nil || !essential || ctx.Err() != nil || !holds(awaitBacklog) {
+			return errBacklog
+		}
+		sleep(ctx, backlogPause)
 	}
 	if term == nil && holds(unknownPast) {
 		if err := h.checkNeverActive(ctx); err != nil {
@@ -37,6 +51,18 @@ func (h *host) write(ctx context.Context, term *claim, send func() error) error 
 		defer term.writes.Done()
 	}
 	return send()
+}
+
+// delayFailure holds back the error of a put of a token that has failed with its term, until the host has been told to
+// step down. It would otherwise answer a second attempt to revoke the token with success. The claim may be nil.
+func (c *claim) delayFailure(ctx context.Context, key string, err error) {
+	if c == nil || !hostkeys.IsToken(key) || !errors.Is(err, context.Canceled) || !holds(tellBeforeFailure) {
+		return
+	}
+	defer c.delayed.Add(-1)
+	if c.delayed.Add(1) <= maxDelayedFailures {
+		await(ctx, c.told.Done(), renewInterval+tellTimeout)
+	}
 }
 
 // beginWrite reports whether term is current and, unless it is nil, adds a write to it.

@@ -62,7 +62,7 @@ func TestNextTermWaitsForWrites(t *testing.T) {
 		s.agent.Server.mu.Unlock()
 		proceed, done := make(chan struct{}), make(chan error)
 		go func() {
-			done <- h.write(t.Context(), term, func() error {
+			done <- h.write(t.Context(), term, false, func() error {
 				<-proceed
 				return nil
 			})

@@ -17,6 +17,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
+const token = "sys/token/id/a"
+
 // refusing is a node that fails puts with an error, if one is set.
 type refusing struct {
 	*memory.Store
@@ -52,60 +54,61 @@ func (reporting) Ring(context.Context) (*ringadmin.Ring, error) {
 
 func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 	notReady := &backend.Error{Code: backend.NotReady}
+	noRoom := &backend.Error{Code: backend.NotReady, Answered: 1, Owners: 3}
 	for name, test := range map[string]struct {
-		err *backend.Error
-		// accepts makes one in that many puts succeed.
-		accepts     int
-		alone, want bool
-		// slow, unless it is nil, gives the node a status. A name may end in another condition.
-		slow []string
+		key  string
+		err  *backend.Error
+		want bool
 	}{
-		"its node refuses":      {err: notReady, want: true},
-		"its node fails":        {err: &backend.Error{Code: backend.Internal}, want: true},
-		"its member is slow":    {err: notReady, slow: []string{"a"}, want: true},
-		"its member is full":    {err: notReady, slow: []string{"a:full"}},
-		"all members are slow":  {err: notReady, slow: []string{"a", "b", "c"}},
-		"its member looks well": {err: notReady, slow: []string{"b"}},
-		"nobody can take over":  {err: notReady, alone: true},
-		"it sheds some load":    {err: notReady, accepts: 8},
-		"the owners are full":   {err: &backend.Error{Code: backend.NotReady, Answered: 1, Owners: 3}},
-		"the values are faulty": {err: &backend.Error{Code: backend.TooLarge}},
+		"its node refuses":             {"k", notReady, true},
+		"its node fails":               {"k", &backend.Error{Code: backend.Internal}, true},
+		"the owners are full":          {"k", noRoom, false},
+		"they refuse a revocation":     {token, noRoom, true},
+		"a revocation finds no quorum": {token, &backend.Error{Code: backend.NoQuorum, Answered: 1, Owners: 3}, true},
+		"the values are faulty":        {token, &backend.Error{Code: backend.TooLarge}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := &refusing{Store: newMemory()}
 				s := host(t, node)
-				if test.slow != nil {
-					s = host(t, reporting{refusing: node, slow: test.slow})
-				}
 				lock, _ := lead(t, s)
-				if !test.alone {
-					next := host(t, node.Store).NewLock(hostkeys.ActiveLock, "next")
-					go next.Lock(t.Context().Done())
-				}
+				next := host(t, node.Store).NewLock(hostkeys.ActiveLock, "next")
+				go next.Lock(t.Context().Done())
+				require.NoError(t, put(t, s, test.key, "old"))
+				node.err.Store(test.err)
+				time.AfterFunc(time.Second, func() { _ = s.Delete(t.Context(), "lease", false) }) // That proves nothing.
+
 				began := time.Now()
-				for i := 1; i < 60 && lock.believedHeld(); i++ {
-					node.err.Store(test.err)
-					if test.accepts > 0 && i%test.accepts == 0 {
-						node.err.Store(nil)
-					}
-					require.NoError(t, s.Delete(t.Context(), "lease", false))
-					_ = put(t, s, "k", "v")
-					elapse(time.Second)
-				}
+				require.Error(t, put(t, s, test.key, "new"))
+				require.LessOrEqual(t, time.Since(began), s.settleTimeout()+maxRetryPause)
+				elapse(2 * time.Second)
 				require.Equal(t, test.want, !lock.believedHeld())
-				if test.want {
-					require.LessOrEqual(t, time.Since(began), refusalPatience+time.Second)
-					_, holder, err := lock.Value()
-					require.NoError(t, err)
-					require.Equal(t, "next", holder)
-				}
+				_, holder, err := lock.Value()
+				require.NoError(t, err)
+				require.Equal(t, test.want, holder == "next")
 			})
 		})
 	}
 }
 
-// refusingCommits is a node that fails the transactions of mounts with a code.
+// The host of an adapter waits for a write even after its client has left.
+func TestRevocationOutlastsItsClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &refusing{Store: newMemory()}
+		s := host(t, node)
+		lock, _ := lead(t, s)
+		node.err.Store(&backend.Error{Code: backend.NotReady})
+		time.AfterFunc(10*time.Second, func() { node.err.Store(nil) })
+		ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+		defer hangUp()
+		require.Error(t, s.Put(ctx, "k", nil, false))
+		require.NoError(t, s.Put(ctx, token, []byte("revoked"), false))
+		require.Equal(t, "revoked", valueAt(t, storeOver(t, node.Store), token))
+		require.True(t, lock.believedHeld())
+	})
+}
+
+// refusingCommits is a node that fails the transactions of mounts with a code, because of the owners.
 type refusingCommits struct {
 	*memory.Store
 	code backend.Code
@@ -113,7 +116,7 @@ type refusingCommits struct {
 
 func (b refusingCommits) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	if strings.Contains(ops[0].Key, "logical/") {
-		return nil, &backend.Error{Code: b.code}
+		return nil, &backend.Error{Code: b.code, Owners: 3}
 	}
 	return b.Store.Txn(ctx, ops)
 }
