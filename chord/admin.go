@@ -2,8 +2,10 @@ package chord
 
 import (
 	"context"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // Status implements ringadmin.Admin.
@@ -24,6 +26,17 @@ func (n *Node) Epoch() uint64 {
 		return 0
 	}
 	return st.Placement.Configuration().Epoch
+}
+
+// IsIndispensable reports whether some keys have no quorum without this node, even if all other members are up. That is so
+// in a ring of one or two. During a ring change, it must also hold for the new members.
+func (n *Node) IsIndispensable() bool {
+	st := n.core.State()
+	if st == nil {
+		return false
+	}
+	self := []ring.Member{{ID: n.core.ID}}
+	return !slices.ContainsFunc(st.Placement.Configuration().Sides(), func(s *ring.Side) bool { return s.Tolerates(self) })
 }
 
 // Members implements ringadmin.Admin.

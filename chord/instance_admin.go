@@ -18,6 +18,9 @@ func (i *Instance) Health() *ringadmin.Status { return i.Node().Health() }
 // HasQuorum calls [Node.HasQuorum].
 func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
 
+// IsIndispensable calls [Node.IsIndispensable].
+func (i *Instance) IsIndispensable() bool { return i.Node().IsIndispensable() }
+
 // Epoch calls [Node.Epoch].
 func (i *Instance) Epoch() uint64 { return i.Node().Epoch() }
 

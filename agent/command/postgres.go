@@ -2,7 +2,6 @@ package command
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -24,18 +23,15 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 	mirrorInHeap.Store(int64(c.PostgresMirrorMemory()))
 	cfg := pgsocket.Config{
 		Node: n.ForHost(), Agent: c.Name(), Prefix: c.PostgresPrefix(),
-		MaxConns: n.PostgresConns(), Log: logger.Named("postgres"),
+		MaxConns: n.PostgresConns(), IsIndispensable: n.IsIndispensable, Log: logger.Named("postgres"),
 	}
 	timer, noTimer := deadman.New()
-	if c.IsAloneInMemory() { // A laptop's sleep would otherwise cost all data.
-		noTimer = errors.New("a single member in memory has no successor")
-	}
 	long, short := c.PostgresLocks(noTimer == nil)
 	cfg.Stanza, cfg.ShortTTL = c.PostgresStanza(long), short
 	switch {
 	case noTimer == nil:
 		cfg.Deadman = timer
-		cfg.Log.Info("if this agent hangs while its server is active, the kernel kills it", "after", cmp.Or(short, long))
+		cfg.Log.Info("if this agent hangs while its server is active and another could take over, the kernel kills it", "after", cmp.Or(short, long))
 	case long < backend.MinTTL:
 		cfg.Log.Warn("with this postgres_session_ttl, a server can answer from its cache beside its successor; "+
 			"remove the setting, or give the server disable_cache = true", "reason", noTimer)

@@ -161,9 +161,6 @@ func (c *Config) listenInDir(socket string) (net.Listener, error) {
 	return unixsock.Listen(socket)
 }
 
-// IsAloneInMemory reports whether the node keeps its data only in memory, and joins no other.
-func (c *Config) IsAloneInMemory() bool { return c.node.Memory && len(c.node.Seeds) == 0 }
-
 // PostgresPrefix returns the setting postgres_prefix.
 func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 

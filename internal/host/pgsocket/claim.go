@@ -48,7 +48,8 @@ type claim struct {
 	told context.Context
 	tell context.CancelFunc
 	// guard may be nil. It is set before acquired is closed.
-	guard *guard
+	guard    *guard
+	takeover takeover
 	// lastLeaseRead may be nil. refusesLeases is set by stopLeaseLoading.
 	lastLeaseRead atomic.Pointer[time.Time]
 	refusesLeases atomic.Bool
@@ -123,6 +124,7 @@ func (h *host) pursue(c *claim) error {
 	if lost == nil {
 		return err
 	}
+	h.running.Go(c.followTakeover)
 	c.guard = h.startGuard(c, *h.longLock.Load())
 	h.hold(c, lost)
 	return lock.Unlock()

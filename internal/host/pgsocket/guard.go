@@ -12,6 +12,12 @@ import (
 // A host answers from its cache until it is told to step down, so it must be told before a successor is active. An agent
 // that runs gives up a lock that it cannot renew shortly before that can expire. The kernel kills one that does not run
 // by then, which ends the connection of the host's renewal. shortlock.go makes sure that such a renewal is waiting.
+//
+// The kernel cannot tell a hang from a pause of the whole machine, so the Deadman is off while a kill would cause an outage:
+//
+//   - The ring needs this member for the lock. No successor can then become active while it hangs.
+//   - The host is taking over, and would seal itself (takeover.go). If only the agent hangs then, the host can answer from
+//     its cache beside a successor, until the agent's supervisor restarts it.
 
 const (
 	// renewalsPerTTL leaves most of the short lock's TTL for a stall.
@@ -61,7 +67,8 @@ type guard struct {
 	offered bool
 	// answered is when the last renewal was answered, or zero once the next has arrived.
 	answered time.Time
-	ended    bool
+	// armed is set while the Deadman runs.
+	armed, ended bool
 
 	// switching is held while the short lock is acquired or removed, and guards the rest.
 	switching chanlock.Mutex
@@ -89,7 +96,7 @@ func (g *guard) update(change func()) {
 	}
 	change()
 	switch deadman := g.h.s.cfg.Deadman; {
-	case g.ended:
+	case g.ended, !g.armed:
 		deadman.Stop()
 	case holds(killBeforeExpiry):
 		deadman.Reset(time.Until(g.first().expiry))
@@ -110,12 +117,15 @@ func (g *guard) first() *lease {
 func (g *guard) run() {
 	defer g.update(func() { g.ended = true })
 	for g.term.wanted.Err() == nil {
+		isTakingOver := !g.term.takeover.done.Load() && holds(spareTakeover)
+		mayKill := !isTakingOver && !g.isIndispensable()
 		first, due := g.inspect()
 		left := time.Until(first.expiry) - giveUpMargin
 		if left <= 0 {
 			g.giveUp(first)
 			return
 		}
+		g.update(func() { g.armed = mayKill }) // With less time left, that would kill an agent that has just resumed.
 		for _, l := range due {
 			g.h.running.Go(func() { g.renew(g.term.wanted, l) }) // A slow renewal must not hold up the next.
 		}
@@ -124,8 +134,17 @@ func (g *guard) run() {
 		if first.renewErr != nil {
 			pause /= retriesPerRenewal
 		}
+		if isTakingOver {
+			pause = min(pause, leaseLoadingPause) // A long TTL must not delay the Deadman.
+		}
 		sleep(g.term.wanted, min(left, pause))
 	}
+}
+
+// isIndispensable reports whether no other server can get the lock without this agent.
+func (g *guard) isIndispensable() bool {
+	is := g.h.s.cfg.IsIndispensable
+	return is != nil && is() && holds(spareIndispensable)
 }
 
 // inspect returns a copy of the first lease, and the leases whose renewal is due. It forgets a short one that has expired.

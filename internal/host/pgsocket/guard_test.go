@@ -34,6 +34,8 @@ type link struct {
 	refuses, hangsOnRemoval bool
 	// ttl, if not 0, replaces testShortTTL.
 	ttl time.Duration
+	// indispensable is what the agent knows of its member.
+	indispensable atomic.Bool
 }
 
 func (l *link) stall() { l.resumed.Store(new(make(chan struct{}))) }
@@ -147,6 +149,7 @@ func startGuarded(t *testing.T, l *link, product string, hasSpare bool) guardedS
 	a, deadman := startAgent(t, l), &fakeDeadman{}
 	a.stop()
 	a.cfg.Deadman, a.cfg.ShortTTL = deadman, cmp.Or(l.ttl, testShortTTL)
+	a.cfg.IsIndispensable = l.indispensable.Load
 	a.start()
 	h := a.startHost(product)
 	if hasSpare {
@@ -207,14 +210,15 @@ func TestHostIsToldBeforeItsSuccessorIsActive(t *testing.T) {
 	}
 }
 
-// An agent that hangs leaves the Deadman as it was.
+// An agent that hangs after the takeover leaves the Deadman as it was.
 func TestDeadmanFiresBeforeTheSuccessorIsActive(t *testing.T) {
 	for _, ttl := range []time.Duration{backend.MinFencedTTL, testShortTTL, backend.MinTTL - time.Second} {
 		forMomentsOfATerm(t, func(t *testing.T, product string, at time.Duration) {
 			ring := newRing(t)
 			old := startGuarded(t, &link{Store: ring, ttl: ttl}, product, true)
 			next := startSuccessor(t, ring, product)
-			sleep(t.Context(), at)
+			old.listLeases("")
+			sleep(t.Context(), 2*leaseLoadingPause+takeoverCheck+at)
 			old.link.stall()
 			defer old.link.resume()
 			killed, _ := old.deadman.state()

@@ -34,7 +34,9 @@ func (c *claim) checkLeaseRead(key string) error {
 // stopLeaseLoading prepares the host for its step-down.
 func (c *claim) stopLeaseLoading(ctx context.Context) {
 	last := c.lastLeaseRead.Load()
-	if last == nil || time.Since(*last) > leaseLoadingPause || !holds(stopLeases) {
+	hasJustRead := last != nil && time.Since(*last) <= leaseLoadingPause
+	wasPaused := last != nil && c.takeover.loadsLeases()
+	if !hasJustRead && !wasPaused || !holds(stopLeases) {
 		return
 	}
 	c.refusesLeases.Store(true)

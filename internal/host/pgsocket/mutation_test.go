@@ -49,6 +49,8 @@ var caughtBy = map[string]string{
 	"lengthen-late":        "TestHostWithAFullPoolIsToldInTime",
 	"confirm-answer":       "TestHostWithAFullPoolIsToldInTime",
 	"own-session-only":     "TestCopiedShortLockEndsNoTerm",
+	"spare-takeover":       "TestDeadmanWaitsForTheTakeover",
+	"spare-indispensable":  "TestDeadmanSparesAnIndispensableMember",
 
 	"tx-term":       "TestTransactionEndsWithItsTerm",
 	"same-term":     "TestStandbysTransactionDoesNotCommitInATerm",

@@ -53,6 +53,10 @@ const (
 	endLongLock
 	// ownSessionOnly: a copy of a cluster's keys under another prefix ends the original's term.
 	ownSessionOnly
+	// spareTakeover: a pause of the machine kills the agent of a host that then seals itself.
+	spareTakeover
+	// spareIndispensable: it kills a member without which no server can be active.
+	spareIndispensable
 
 	// txTerm: a transaction from an earlier term commits in the current one.
 	txTerm

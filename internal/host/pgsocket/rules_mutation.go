@@ -29,6 +29,8 @@ var ruleNames = [...]string{
 	lengthenLate:       "lengthen-late",
 	confirmAnswer:      "confirm-answer",
 	ownSessionOnly:     "own-session-only",
+	spareTakeover:      "spare-takeover",
+	spareIndispensable: "spare-indispensable",
 
 	txTerm:            "tx-term",
 	sameTerm:          "same-term",

@@ -45,6 +45,8 @@ type Config struct {
 	Clock locking.Clock
 	// Deadman, if not nil, runs while the host is active; see guard.go.
 	Deadman Deadman
+	// IsIndispensable, if not nil, reports whether the ring can grant no lock without this node. It must not block.
+	IsIndispensable func() bool
 	// ShortTTL, if not 0, is the TTL of the short lock. It needs a Deadman, and a session_ttl of at least backend.MinTTL.
 	ShortTTL time.Duration
 }

@@ -33,6 +33,9 @@ func (g *guard) shorten(ctx context.Context) {
 		return
 	}
 	g.update(func() { g.answered = time.Time{} })
+	if g.isIndispensable() { // The short lock would hasten no failover, and only end the term after a pause.
+		return
+	}
 	g.switching.Lock()
 	defer g.switching.Unlock()
 	if g.stored || ctx.Err() != nil {

@@ -150,6 +150,7 @@ func (c *conn) getKey(ctx context.Context, key string) (result, error) {
 	if key == hostkeys.ShortLock { // operator migrate skips a key that has no value.
 		return selected(), nil
 	}
+	c.term.noteRead(key)
 	store := c.host.store
 	if err := c.host.beginRead(key); err != nil {
 		return result{}, err
@@ -182,7 +183,8 @@ func (c *conn) list(ctx context.Context, a args) (result, error) {
 	return selected(rows...), err
 }
 
-func (c *conn) names(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+func (c *conn) names(ctx context.Context, prefix, after string, limit int) (names []string, _ error) {
+	defer func() { c.term.noteListing(prefix, after == "", len(names)) }()
 	if err := c.host.beginRead(prefix); err != nil {
 		return nil, err
 	}
