@@ -30,9 +30,9 @@ const openText = `The command starts a second Vault or OpenBao on this machine, 
 server has one mount as it was, even if it has been deleted since. Read a secret there
 with your usual token, and write it to the real server. Nothing else changes.
 
-Today's tokens and policies apply, to the paths that the mounts had then. The other mounts
-are empty, and nobody can log in. The address ends in a secret. Keep it to yourself, because
-this server does not notice if you disable an entity, add a policy or seal the real server.
+Today's tokens, policies, entities and groups apply, to the paths that the mounts had then.
+After a change of those, a request waits some seconds. The other mounts are empty, and
+nobody can log in. The address ends in a secret.
 
 The server revokes no lease, and cannot write to the ring. It records requests with the
 cluster's audit devices. Nothing remains of it when the command ends, or is killed.
@@ -46,9 +46,7 @@ With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore
 -at, give a snapshot's FILE instead. snapshot log shows the time and the mount's UUID.
 ` + ownFilesHelp
 
-const secretAddressNotice = `Keep the address to yourself. A revocation or an edited policy takes effect here at once, but this server
-does not notice if you change an entity or a group, add a policy, or seal the real server. After any of those, press Ctrl-C.
-`
+const secretAddressNotice = "Keep the address to yourself. This server stays unsealed if you seal the real one.\n"
 
 // openUsage is formatted with the result of clientCommand, and the server's program.
 // With kv get, -field=data would select a field of the secret if that had this name.
@@ -165,6 +163,10 @@ func (r timedReader) Get(ctx context.Context, key string, opts backend.GetOption
 
 func (r timedReader) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	return withTimeout(ctx, r.flags, func(ctx context.Context) (*backend.ListResult, error) { return r.agent.List(ctx, q) })
+}
+
+func (r timedReader) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return withTimeout(ctx, r.flags, func(ctx context.Context) (*backend.ChangesResult, error) { return r.agent.Changes(ctx, q) })
 }
 
 // findServer follows -server, or else describes the server beside the agent. host may be nil.

@@ -79,6 +79,7 @@ func TestOpenBesideALiveLease(t *testing.T) {
 	for _, token := range []string{revokedBefore, revokedDuring, formerMember, u.newToken("default")} {
 		copied.require(http.StatusForbidden, token, http.MethodGet, path, nil)
 	}
+	copied.requireTodaysIdentities(member, path)
 	u.do(http.MethodPost, "sys/policies/acl/reader", object{"policy": `path "plain/*" { capabilities = ["read"] }`})
 	copied.require(http.StatusForbidden, issuedSince, http.MethodGet, path, nil)
 	copied.require(http.StatusNotFound, u.vault.Root, http.MethodGet, "queue/roles/app", nil)
@@ -135,6 +136,8 @@ func TestTwoSecretsComeBack(t *testing.T) {
 		require.Len(t, log.Folders, 1)
 		copied := u.open(log.Folders[0].Changes[0].After, "-mount", log.Folders[0].Mount)
 		copied.unseal()
+		u.do(http.MethodPost, "sys/rotate", nil)
+		copied.require(http.StatusOK, u.newToken("default"), http.MethodGet, "auth/token/lookup-self", nil)
 		// Vault deletes a secret's versions before its metadata, and a point can fall between them.
 		if _, text := copied.send(u.vault.Root, http.MethodGet, path("deleted"), nil); strings.Contains(text, "could not find version data") {
 			copied.interrupt()
@@ -151,6 +154,19 @@ func TestTwoSecretsComeBack(t *testing.T) {
 	require.LessOrEqual(t, u.reports[0].Asked-u.reports[0].Answered, writers*(1+4), "requests have failed")
 	require.Equal(t, 1, u.terms())
 	u.verify()
+}
+
+// requireTodaysIdentities changes the rights of a token from loginWithGroup at the real server, and reads a path with it.
+func (c *throwaway) requireTodaysIdentities(member, path string) {
+	entity := "identity/entity/id/" + c.do(http.MethodPost, "auth/token/lookup", object{"token": member}).String("data", "entity_id")
+	c.do(http.MethodPost, entity, object{"disabled": true})
+	c.require(http.StatusForbidden, member, http.MethodGet, path, nil)
+	c.do(http.MethodPost, "sys/rotate", nil)
+	c.do(http.MethodPost, entity, object{"disabled": false})
+	c.require(http.StatusOK, member, http.MethodGet, path, nil)
+	c.do(http.MethodPost, "sys/policies/acl/nothing", object{"policy": `path "+/data/*" { capabilities = ["deny"] }`})
+	c.do(http.MethodPost, "identity/group/name/member", object{"policies": []string{"reader", "nothing"}})
+	c.require(http.StatusForbidden, member, http.MethodGet, path, nil)
 }
 
 // openInNamespaces checks snapshot open in a namespace that still exists, and in one that has been deleted.

@@ -3,10 +3,12 @@
 //
 //   - It has no leases of secrets, so it revokes none.
 //   - Its other engines and its auth methods have no settings, so they reach no other system.
-//   - It reads tokens and policies from the ring for each request, so it honors none that was revoked.
+//   - It reads tokens and policies from the ring for each request, and reloads after a change of an entity or a group, so it
+//     honors no right that was taken away.
 //   - Its address has a secret, so it does not serve the other users of its machine.
 //   - Its configuration has only the seal and the audit devices of the real server, so it announces itself nowhere.
 //   - Its writes stay in this process, whose access to the ring has no method that writes.
 //
-// storage.go selects the keys, config.go derives the configuration, and run.go starts the server behind the proxy of proxy.go.
+// storage.go selects the keys, and follow.go keeps them current. config.go derives the configuration, and run.go starts the
+// server behind the proxy of proxy.go.
 package throwaway

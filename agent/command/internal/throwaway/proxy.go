@@ -26,13 +26,14 @@ var (
 
 // newProxy returns the handler of the address that the operator gets. It refuses writes, because an operator who has
 // forgotten to change the address back would believe that the secret is restored.
-func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
+func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool) http.Handler {
+	client := &http.Client{Transport: toServer}
 	proxy := &httputil.ReverseProxy{
 		Transport: toServer,
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", serverHost },
 		ModifyResponse: func(resp *http.Response) error {
 			if resp.Request.URL.Path == "/v1/sys/unseal" {
-				awaitActive(resp.Request.Context(), &http.Client{Transport: toServer})
+				return awaitActive(resp.Request.Context(), client, storage)
 			}
 			return nil
 		},
@@ -41,19 +42,27 @@ func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if allowWrites || slices.Contains(readMethods, r.Method) || unsealPath.MatchString(r.URL.Path) {
-			proxy.ServeHTTP(w, r)
+		if !allowWrites && !slices.Contains(readMethods, r.Method) && !unsealPath.MatchString(r.URL.Path) {
+			respondError(w, http.StatusMethodNotAllowed, refusedWrite)
 			return
 		}
-		respondError(w, http.StatusMethodNotAllowed, refusedWrite)
+		err := storage.catchUp(r.Context())
+		if err == nil {
+			err = awaitActive(r.Context(), client, storage)
+		}
+		if err != nil {
+			respondError(w, http.StatusServiceUnavailable, "today's rights are unknown: "+err.Error())
+			return
+		}
+		proxy.ServeHTTP(w, r)
 	})
 }
 
 // behindSecret serves only the requests whose path begins with a secret folder, and removes that. The hosts' clients put
 // the path of their address before each route.
 //
-// The server loads entities, groups and the names of the policies only at its start, and counts the uses of a token on its
-// own. It can therefore accept a token that the real server has come to refuse, so only the operator may reach it.
+// The server counts the uses of a token on its own, and stays unsealed if the real one is sealed, so only the operator may
+// reach it.
 func behindSecret(secret string, next http.Handler) http.Handler {
 	next = http.StripPrefix("/"+secret, next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,13 +75,19 @@ func behindSecret(secret string, next http.Handler) http.Handler {
 	})
 }
 
-// awaitActive waits until the server is active, unless it is still sealed. The operator's next request would otherwise fail.
-func awaitActive(ctx context.Context, client *http.Client) {
+// awaitActive waits until the server is sealed, or active in a term that has not been ended. It fails only if ctx ends.
+func awaitActive(ctx context.Context, client *http.Client, storage *Storage) error {
 	for {
+		// A server reports that it is active until it learns of the loss of its lock, and only then asks for the next.
+		if storage.activeSession(ctx) != "" && ask(ctx, client, "health", &struct{}{}) {
+			return nil
+		}
 		var seal struct{ Sealed bool }
-		isUnsealed := ask(ctx, client, "seal-status", &seal) && !seal.Sealed
-		if !isUnsealed || ask(ctx, client, "health", &struct{}{}) || sleep.For(ctx, startPoll) != nil {
-			return
+		if ask(ctx, client, "seal-status", &seal) && seal.Sealed {
+			return nil
+		}
+		if err := sleep.For(ctx, startPoll); err != nil {
+			return err
 		}
 	}
 }

@@ -93,7 +93,7 @@ func Run(ctx context.Context, o Options) error {
 		_ = os.Remove(config) // It may have the seal's credentials. At worst, it goes with the directory.
 	}
 	secret := rand.Text()
-	proxy := &http.Server{Handler: behindSecret(secret, newProxy(toServer, o.AllowWrites)), ReadHeaderTimeout: time.Minute}
+	proxy := &http.Server{Handler: behindSecret(secret, newProxy(toServer, o.Storage, o.AllowWrites)), ReadHeaderTimeout: time.Minute}
 	defer proxy.Close() // only reports the listener's error
 	running.Go(func() { cancel(proxy.Serve(o.Listener)) })
 	if err := o.Ready("http://"+o.Listener.Addr().String()+"/"+secret, sealed); err != nil {

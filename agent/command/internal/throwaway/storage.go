@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,7 @@ var (
 type Ring interface {
 	Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error)
 	List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error)
+	backend.ChangeFeed
 }
 
 // Contents say what a Storage is made of.
@@ -70,6 +72,13 @@ type Storage struct {
 	// key that the Store has got.
 	mu      sync.Mutex
 	indexes map[string]uint64
+
+	// following guards the rest; see follow.go. loaded has the ring's modify index of each key that is loaded once.
+	// outdated is set if the server's term may have begun with another version of one.
+	following sync.Mutex
+	cursor    backend.Cursor
+	loaded    map[string]uint64
+	outdated  bool
 }
 
 // NewStorage returns a storage with today's keys. The caller must add the past ones, and close it.
@@ -78,7 +87,7 @@ func NewStorage(ctx context.Context, c Contents) (*Storage, error) {
 	limits.MaxValueSize = maxValueSize
 	s := &Storage{
 		Store: memory.New(limits), contents: c,
-		namespaces: map[string]bool{}, tables: map[string][]byte{}, indexes: map[string]uint64{},
+		namespaces: map[string]bool{}, tables: map[string][]byte{}, indexes: map[string]uint64{}, loaded: map[string]uint64{},
 	}
 	if err := s.copyToday(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -87,15 +96,16 @@ func NewStorage(ctx context.Context, c Contents) (*Storage, error) {
 }
 
 func (s *Storage) copyToday(ctx context.Context) error {
+	s.cursor = s.firstCursor(ctx)
 	folders, err := s.listFolders(ctx, hostkeys.Namespaces)
 	if err != nil {
 		return err
 	}
 	for _, namespace := range append(folders, "") {
 		s.namespaces[namespace] = true
-		if err := s.copyNamespace(ctx, namespace); err != nil {
-			return err
-		}
+	}
+	if err := s.scanToday(ctx, func(key string, e *backend.Entry) error { return s.addToday(ctx, key, e) }); err != nil {
+		return err
 	}
 	keyring, err := s.Store.Get(ctx, hostkeys.Keyring, backend.GetOptions{})
 	if err == nil && keyring == nil {
@@ -104,7 +114,17 @@ func (s *Storage) copyToday(ctx context.Context) error {
 	return err
 }
 
-func (s *Storage) copyNamespace(ctx context.Context, namespace string) error {
+// scanToday calls take for each key in the folders that come from the ring. The root namespace comes last.
+func (s *Storage) scanToday(ctx context.Context, take func(key string, e *backend.Entry) error) error {
+	for _, namespace := range slices.Backward(slices.Sorted(maps.Keys(s.namespaces))) {
+		if err := s.scanNamespace(ctx, namespace, take); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Storage) scanNamespace(ctx context.Context, namespace string, take func(key string, e *backend.Entry) error) error {
 	mounts, err := s.listFolders(ctx, namespace+hostkeys.Mounts)
 	if err != nil {
 		return err
@@ -118,7 +138,7 @@ func (s *Storage) copyNamespace(ctx context.Context, namespace string) error {
 	}
 	for _, folder := range folders {
 		err := s.list(ctx, backend.ListQuery{Prefix: folder, Values: true}, func(key string, it backend.ListItem) error {
-			return s.addToday(ctx, key, it.Entry)
+			return take(key, it.Entry)
 		})
 		if err != nil {
 			return err
@@ -160,6 +180,9 @@ func (s *Storage) list(ctx context.Context, q backend.ListQuery, take func(key s
 func (s *Storage) addToday(ctx context.Context, key string, e *backend.Entry) error {
 	_, inNamespace := hostkeys.SplitNamespace(key)
 	mount, inMount := hostkeys.SplitMount(inNamespace)
+	if s.isLoadedOnce(key) {
+		s.loaded[key] = e.ModifyIndex
+	}
 	switch {
 	case strings.HasPrefix(inNamespace, hostkeys.NamespaceTable), hostkeys.InMountTable(inNamespace):
 		s.tables[key] = e.Value
