@@ -197,11 +197,14 @@ func TestFailedWriteCannotLandLater(t *testing.T) {
 		ring := newScriptedRing(t)
 		var late []func() error
 		ring.put = func(store func() error) error {
+			if len(late) == 3 {
+				return errNoRoom
+			}
 			late = append(late, store)
 			return errLost
 		}
 		s := startActive(t, ring, hostsql.Vault)
-		require.ErrorContains(t, s.Put(t.Context(), "key", nil), "nothing was changed")
+		require.ErrorContains(t, s.Put(t.Context(), "key", nil), errNoRoom.Message)
 		require.Equal(t, ringadmin.HostActive, s.agent.state())
 		for _, store := range late {
 			require.Equal(t, backend.Fenced, backend.CodeOf(store()))
