@@ -29,7 +29,7 @@ import (
 //	it is read                                                      Received   Received
 //
 // In the fifth case, pgx has canceled its next statement before it could send that. In the sixth, the host could not
-// connect, or was paused for longer than startupTimeout. Without a unixsock.Tracker, each answer counts as read, and pgx
+// connect, or was paused until its request had timed out. Without a unixsock.Tracker, each answer counts as read, and pgx
 // as any other driver.
 //
 // The fifth case has a known gap. If sending a statement takes 15 ms, pgx 5 reads in the background. Before 5.13, that

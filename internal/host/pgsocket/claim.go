@@ -50,7 +50,7 @@ type claim struct {
 	// guard may be nil. It is set before acquired is closed.
 	guard    *guard
 	takeover takeover
-	// lastLeaseRead may be nil. refusesLeases is set by stopLeaseLoading.
+	// lastLeaseRead may be nil. refusesLeases is set from stopLeaseLoading or expire until the host unlocks.
 	lastLeaseRead atomic.Pointer[time.Time]
 	refusesLeases atomic.Bool
 	// diverged is set if the term has ended because the host's memory may differ from the storage.
@@ -73,7 +73,7 @@ func (h *host) newClaim(identity, key, value string) *claim {
 	c.held, c.lose = context.WithCancel(c.wanted)
 	c.renewable, c.dismiss = context.WithCancel(c.held)
 	c.told, c.tell = context.WithCancel(c.wanted)
-	c.silence = time.AfterFunc(pollSilence, c.release)
+	c.silence = time.AfterFunc(pollSilence, c.expire)
 	h.claims[identity] = c
 	h.running.Go(func() {
 		if err := h.pursue(c); err != nil && h.s.ctx.Err() == nil {

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// startupTimeout is how long a new connection may take to send its first message.
+	// startupTimeout is how long a new connection may take to send its first message, unless it is the host's. That
+	// may be paused, and seals itself if it fails to connect while it loads its leases.
 	startupTimeout = 10 * time.Second
 	// slotTimeout is how long a connection beyond the limit waits for another to end. After a canceled request, the driver
 	// opens a new connection before it has closed the old one.
@@ -113,7 +114,9 @@ func (c *conn) serve() {
 	}
 	defer c.closeSocket()
 	defer c.cancel()
-	_ = c.socket.SetReadDeadline(time.Now().Add(startupTimeout)) // A deadline fails only on a closed socket.
+	if !c.hasSlot || !c.s.isHost(c.pid) || !holds(awaitStartup) {
+		_ = c.socket.SetReadDeadline(time.Now().Add(startupTimeout)) // A deadline fails only on a closed socket.
+	}
 	defer context.AfterFunc(c.ctx, c.interrupt)()
 
 	msg, canceled, err := c.receiveStartup()

@@ -18,10 +18,10 @@ const (
 	leaseStopDelay = 200 * time.Millisecond
 )
 
-// checkLeaseRead records the read of a key or folder if that is among the leases, and fails it after stopLeaseLoading.
+// checkLeaseRead records the read of a key or folder if that is among the leases, and fails it while refusesLeases is set.
 // The claim may be nil.
 func (c *claim) checkLeaseRead(key string) error {
-	if c == nil || c.wanted.Err() != nil || !hostkeys.IsLease(key) {
+	if c == nil || !hostkeys.IsLease(key) {
 		return nil
 	}
 	if c.refusesLeases.Load() {
@@ -31,12 +31,25 @@ func (c *claim) checkLeaseRead(key string) error {
 	return nil
 }
 
+// expire releases the claim of a host that has stopped asking. If that is paused, it may resume in the middle of its leases.
+func (c *claim) expire() {
+	c.refusesLeases.Store(holds(stopLeasesLate))
+	c.release()
+}
+
+// awaitLeaseRefusals precedes the answer to the renewal of a claim that has expired. The claim may be nil.
+func (c *claim) awaitLeaseRefusals(ctx context.Context) {
+	if c != nil && c.refusesLeases.Load() {
+		sleep(ctx, leaseStopDelay)
+	}
+}
+
 // stopLeaseLoading prepares the host for its step-down.
 func (c *claim) stopLeaseLoading(ctx context.Context) {
 	last := c.lastLeaseRead.Load()
 	hasJustRead := last != nil && time.Since(*last) <= leaseLoadingPause
 	wasPaused := last != nil && c.takeover.loadsLeases()
-	if !hasJustRead && !wasPaused || !holds(stopLeases) {
+	if !hasJustRead && !wasPaused && !c.refusesLeases.Load() || !holds(stopLeases) {
 		return
 	}
 	c.refusesLeases.Store(true)

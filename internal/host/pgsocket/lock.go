@@ -35,6 +35,7 @@ func (c *conn) acquire(ctx context.Context, identity, key, value string, mayRene
 	claim, state := c.host.request(identity, key, value, mayRenew)
 	switch state {
 	case announced:
+		c.term.awaitLeaseRefusals(ctx)
 		return false
 	case granted:
 		return mayRenew && c.renew(ctx, identity)
@@ -110,6 +111,7 @@ func (h *host) grant(c *claim) bool {
 func (c *conn) renew(ctx context.Context, identity string) bool {
 	claim := c.host.grantee(identity)
 	if claim == nil {
+		c.term.awaitLeaseRefusals(ctx)
 		return false
 	}
 	if claim.renewable.Err() == nil {
@@ -193,6 +195,9 @@ func (h *host) grantee(identity string) *claim {
 func (h *host) unlock(ctx context.Context, identity string) {
 	h.s.mu.Lock()
 	c := h.claims[identity]
+	if h.term != nil && (c == nil || c.key == hostkeys.ActiveLock) { // An expired claim is gone, or has been replaced.
+		h.term.refusesLeases.Store(false)
+	}
 	h.s.mu.Unlock()
 	if c != nil {
 		c.release()

@@ -40,6 +40,8 @@ var caughtBy = map[string]string{
 	"one-host":          "TestOthersDoNotDisturbTheHost",
 	"unseal-with-lock":  "TestUnsealNeedsTheLock",
 	"stop-leases":       "TestLeaseLoadingEndsBeforeTheStepDown",
+	"stop-leases-late":  "TestLeaseLoadingEndsAfterALongPause",
+	"await-startup":     "TestPausedHostCanFinishConnecting",
 
 	"kill-before-expiry":   "TestDeadmanFiresBeforeTheSuccessorIsActive",
 	"lengthen-first":       "TestHostIsToldBeforeItsSuccessorIsActive",

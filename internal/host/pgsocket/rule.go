@@ -36,6 +36,10 @@ const (
 	unsealWithLock
 	// stopLeases: a host that steps down while it loads its leases seals itself.
 	stopLeases
+	// stopLeasesLate: so does one that was paused until its claim had expired.
+	stopLeasesLate
+	// awaitStartup: so does one that was paused while it opened a connection.
+	awaitStartup
 
 	// killBeforeExpiry: a host whose agent hangs is active beside its successor.
 	killBeforeExpiry

@@ -20,6 +20,8 @@ var ruleNames = [...]string{
 	oneHost:         "one-host",
 	unsealWithLock:  "unseal-with-lock",
 	stopLeases:      "stop-leases",
+	stopLeasesLate:  "stop-leases-late",
+	awaitStartup:    "await-startup",
 
 	killBeforeExpiry:   "kill-before-expiry",
 	lengthenFirst:      "lengthen-first",

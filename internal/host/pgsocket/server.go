@@ -179,6 +179,13 @@ func (s *Server) join(c *conn, starts bool) error {
 	return nil
 }
 
+// isHost reports whether a process may be the host. See join for the ID 0.
+func (s *Server) isHost(pid int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.host != nil && s.host.pid == pid
+}
+
 // leave removes a connection from its host. The driver says goodbye on every connection that it closes outside a
 // transaction, even to cancel a request. If one has ended without that and none is left, the process is gone.
 func (s *Server) leave(c *conn, hungUp bool) {

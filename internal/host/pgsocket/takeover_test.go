@@ -1,6 +1,7 @@
 package pgsocket
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -125,5 +126,33 @@ func TestDeadmanSparesAnIndispensableMember(t *testing.T) {
 		require.True(t, s.isArmed())
 		sleep(t.Context(), renewInterval)
 		s.requireQuickFailover(t, next)
+	})
+}
+
+func TestPausedHostCanFinishConnecting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dial(t, startActive(t, newRing(t), cockroach).agent)
+		sleep(t.Context(), 2*startupTimeout)
+		require.Nil(t, c.request(startup))
+	})
+}
+
+func TestLeaseLoadingEndsAfterALongPause(t *testing.T) {
+	forPostgreSQL(t, func(t *testing.T, product string) {
+		a := startAgent(t, newRing(t))
+		s := &server{Host: a.startHost(product)}
+		lock := s.NewLock(hostkeys.ActiveLock, "value")
+		tryUntilGranted(t, lock)
+		sleep(t.Context(), hostTTL+time.Second)
+
+		failed := loadLeases(t, s)
+		renewed, err := lock.Renew(t.Context())
+		require.NoError(t, err)
+		require.False(t, renewed)
+		require.Len(t, failed, 1)
+		require.ErrorContains(t, <-failed, context.Canceled.Error())
+		require.NoError(t, lock.Unlock(t.Context()))
+		_, _, err = s.Get(t.Context(), leases+"a")
+		require.NoError(t, err, "a standby may read leases")
 	})
 }
