@@ -268,18 +268,22 @@ func TestSecondAttemptToAddARowWaitsForTheFirst(t *testing.T) {
 }
 
 func TestAbandonedSettingIsStoredAfterItsTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ring := newScriptedRing(t)
-		ring.put = after(t, 2*time.Second)
-		s := startActive(t, ring, hostsql.Vault)
-		first := make(chan error, 1)
-		go func() { first <- s.Put(t.Context(), setting, []byte("old")) }()
-		synctest.Wait()
-		s.abandon(setting, "new")
-		sleep(t.Context(), 4*time.Second)
-		require.NoError(t, <-first)
-		require.Equal(t, deposed, fate{stored(t, ring, setting), s.agent.state()})
-	})
+	for _, key := range []string{setting, mount + "config/root"} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := newScriptedRing(t)
+			ring.put = after(t, 2*time.Second)
+			s := startActive(t, ring, hostsql.Vault)
+			_, err := s.List(t.Context(), mount+"wal/") // The mount may then rotate a password.
+			require.NoError(t, err)
+			first := make(chan error, 1)
+			go func() { first <- s.Put(t.Context(), key, []byte("old")) }()
+			synctest.Wait()
+			s.abandon(key, "new")
+			sleep(t.Context(), 4*time.Second)
+			require.NoError(t, <-first)
+			require.Equal(t, deposed, fate{stored(t, ring, key), s.agent.state()})
+		})
+	}
 }
 
 func TestAbandonedSettingThatIsRefusedEndsTheTerm(t *testing.T) {
