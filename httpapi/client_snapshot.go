@@ -53,8 +53,12 @@ type RestoreRequest struct {
 	// Replace deletes the existing keys. Without it, restoring into a ring with keys is an Invalid error.
 	Replace bool
 	// Tokens also restores the ACL tokens, policies and roles. Existing tokens are kept, but policies and roles
-	// are replaced by their saved versions; see Restored.Warnings.
+	// are replaced by their saved versions; see Restored.Warnings. Without Tokens, restoring the keys of a ring with
+	// ACLs into one without is an Invalid error.
 	Tokens bool
+	// TakeOver is like Tokens, but also deletes and reverts the ring's own tokens, policies and roles, so that they equal
+	// the saved ones. It spares the caller's token and the agent's initial one, unless the saved ring has revoked them.
+	TakeOver bool
 	// IgnoreSpace restores although the agent estimates that the snapshot does not fit on the members' disks.
 	IgnoreSpace bool
 }
@@ -63,8 +67,9 @@ type RestoreRequest struct {
 // keys until the restore is complete; see ringadmin.Restorer.
 func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, error) {
 	spec := call{method: http.MethodPut, path: "/v1/snapshot", query: url.Values{}, longRunning: true, advice: "see chord-plugin status, and restore again", stream: req.Snapshot}
+	req.Tokens = req.Tokens || req.TakeOver
 	flags := map[string]bool{
-		"replace": req.Replace, "tokens": req.Tokens, "report": req.Tokens, "keys-only": !req.Tokens,
+		"replace": req.Replace, "take-over": req.TakeOver, "tokens": req.Tokens, "report": req.Tokens, "keys-only": !req.Tokens,
 		"abandon": req.Snapshot == nil, "ignore-space": req.IgnoreSpace,
 	}
 	for name, given := range flags {

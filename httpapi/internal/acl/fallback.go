@@ -3,7 +3,6 @@ package acl
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -124,7 +123,7 @@ func (f *fallback) verdictFor(hash string) *verdict {
 		return &verdict{rights: Unrestricted}
 	case !f.enabled, elapsed(f.confirmed, now) > maxOutage:
 		return &verdict{err: errOutage}
-	case f.base != nil && !f.outdated && f.base.tokens[hash] == nil && hash != anonymousHash:
+	case f.base != nil && !f.outdated && !f.base.tokens.has(hash) && hash != anonymousHash:
 		return &verdict{err: ErrUnknownToken}
 	}
 	if v := f.verdicts[hash]; v != nil && elapsed(v.at, now) < refreshInterval {
@@ -176,31 +175,25 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 	if !ok {
 		return b.resolve(hash)
 	}
-	b.tokens[hash] = t
-	// The links that the token had in the last snapshot show which records were already deleted by then.
-	var oldRoles, oldPolicies []string
-	if f.base != nil && f.base.tokens[hash] != nil {
-		oldRoles, oldPolicies = f.base.tokens[hash].Roles, f.base.effectivePolicies(f.base.tokens[hash])
-	}
-	if err := f.readLinked(b, roleRecord, t.Roles, oldRoles, stale); err != nil {
+	b.add(tokenRecord+hash, t)
+	if err := f.readLinked(b, roleRecord, t.Roles, stale); err != nil {
 		return nil, err
 	}
-	if err := f.readLinked(b, policyRecord, b.effectivePolicies(t), oldPolicies, stale); err != nil {
+	if err := f.readLinked(b, policyRecord, b.effectivePolicies(t), stale); err != nil {
 		return nil, err
 	}
 	return b.resolve(hash)
 }
 
-// readLinked adds the roles or policies with the given IDs to b. oldIDs are those that the token had in the
-// last snapshot.
-func (f *fallback) readLinked(b *aclSnapshot, kind string, ids, oldIDs []string, stale bool) error {
+// readLinked adds the roles or policies with the given IDs to b, or their markers.
+func (f *fallback) readLinked(b *aclSnapshot, kind string, ids []string, stale bool) error {
 	records := make([]record, len(ids))
 	var reads errgroup.Group
 	reads.SetLimit(maxPoliciesEach)
 	for i, id := range ids {
-		if b.record(kind+id) == nil { // It is not built in.
+		if records[i] = b.record(kind + id); records[i] == nil { // It is not built in.
 			reads.Go(func() (err error) {
-				records[i], err = f.read(kind+id, stale)
+				records[i], err = f.readOrMarker(kind+id, stale)
 				return err
 			})
 		}
@@ -209,14 +202,28 @@ func (f *fallback) readLinked(b *aclSnapshot, kind string, ids, oldIDs []string,
 		return err
 	}
 	for i, id := range ids {
-		b.add(kind+id, records[i])
-		// A copy that lacks a record may be behind, and without its deny rules the token could do more.
-		knownDeleted := slices.Contains(oldIDs, id) && f.base.record(kind+id) == nil
-		if stale && b.record(kind+id) == nil && !knownDeleted {
-			return errOutage
+		if _, deleted := records[i].(*marker); deleted {
+			b.add(markerRecord+kind+id, records[i])
+		} else {
+			b.add(kind+id, records[i])
 		}
 	}
 	return nil
+}
+
+// readOrMarker returns a policy or role, or its marker. A copy that has neither may be behind.
+func (f *fallback) readOrMarker(name string, stale bool) (record, error) {
+	r, err := f.read(name, stale)
+	switch {
+	case r != nil || err != nil:
+		return r, err
+	case f.base != nil && f.base.isDeleted(name): // The ring may not have stored the marker yet.
+		return &marker{}, nil
+	}
+	if r, err = f.read(markerRecord+name, stale); r == nil && err == nil {
+		err = errOutage
+	}
+	return r, err
 }
 
 // read returns the newest available version of a record, or nil if there is none.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"time"
 	"unicode/utf8"
-	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
@@ -20,7 +20,7 @@ const (
 	retryPause = 10 * time.Millisecond
 	// expiredFor is how long an expired token is still listed.
 	expiredFor = 24 * time.Hour
-	// maxSwept is how many expired tokens are deleted along with one change.
+	// maxSwept is how many expired tokens and spare markers are deleted along with one change.
 	maxSwept = 16
 )
 
@@ -28,29 +28,15 @@ func invalidf(format string, args ...any) error {
 	return backend.Errorf(backend.Invalid, "", format, args...)
 }
 
-// change commits any change except the bootstrap. If the change enables ACLs, as a restore can, it returns
-// only once no agent can still rely on a snapshot without tokens.
-func (res *Resolver) change(ctx context.Context, do func(b *aclSnapshot) ([]backend.TxnOp, error)) error {
-	res.unfollow(ctx) // A request must not be canceled by its own change.
-	wasEnabled := false
-	err := res.commit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
-		wasEnabled = b.enabled
-		return do(b)
-	})
-	if err != nil || wasEnabled {
-		return err
-	}
-	select {
-	case <-time.After(maxAge):
-		return nil
-	case <-ctx.Done():
-		return backend.Errorf(backend.UnknownOutcome, "", "the tokens are stored, but not every agent may know them yet: %w", ctx.Err())
-	}
-}
+// A change derives operations from the ring's records. It returns nil if there is nothing to do.
+type change func(b *aclSnapshot) ([]backend.TxnOp, error)
 
-// commit applies the operations that do derives from the ring's records, and retries if another agent's
-// change commits first. Any two changes conflict, so an agent serializes its own.
-func (res *Resolver) commit(ctx context.Context, do func(b *aclSnapshot) ([]backend.TxnOp, error)) error {
+func noChange(*aclSnapshot) ([]backend.TxnOp, error) { return nil, nil }
+
+// commit makes a change atomically, and retries if another agent's change commits first. Any two changes conflict, so an
+// agent serializes its own.
+func (res *Resolver) commit(ctx context.Context, do change) error {
+	res.unfollow(ctx) // A request must not be canceled by its own change.
 	select {
 	case res.changeLock <- struct{}{}:
 		defer func() { <-res.changeLock }()
@@ -62,21 +48,12 @@ func (res *Resolver) commit(ctx context.Context, do func(b *aclSnapshot) ([]back
 		if err != nil {
 			return err
 		}
-		ops, err := do(known.aclSnapshot)
-		if err != nil {
-			return err
-		}
-		now, err := json.Marshal(state{Since: time.Now().UTC(), Change: uuid.NewV4().String()})
-		if err != nil {
-			return err
-		}
-		ops = append(ops, known.sweep(time.Now())...)
-		res.ownChange.Store(&ownChange{base: known, state: now, ops: ops})
-		ops = append(ops, backend.TxnOp{Verb: backend.VerbCAS, Key: stateRecord, Value: now, Index: known.version})
-		err = res.store.ChangeRecords(ctx, ops)
-		if err == nil {
-			_, _ = res.latest(ctx) // If this fails, a later refresh finds the change.
-			return nil
+		if known.unsettled {
+			if err = res.settle(ctx, known.aclSnapshot); err == nil {
+				continue
+			}
+		} else {
+			err = res.apply(ctx, known.aclSnapshot, do)
 		}
 		if code := backend.CodeOf(err); code != backend.Conflict && code != backend.TxnConflict {
 			return err
@@ -90,19 +67,75 @@ func (res *Resolver) commit(ctx context.Context, do func(b *aclSnapshot) ([]back
 	return errContended
 }
 
+// apply makes a change if b is still current. That enables ACLs, unless there is nothing to do.
+func (res *Resolver) apply(ctx context.Context, b *aclSnapshot, do change) error {
+	ops, err := do(b)
+	if err != nil || ops == nil {
+		return err
+	}
+	var next state
+	var claim []backend.TxnOp
+	switch {
+	case len(ops) > maxBatch:
+		claim, err = res.stage(ctx, b, ops)
+		ops, next.Pending = nil, b.enabled
+	case !b.enabled:
+		claim, err = res.stage(ctx, b, nil)
+	default:
+		ops = append(ops, b.sweep(time.Now(), ops)...)
+		next.Journal = b.journalAfter(ops)
+	}
+	if err != nil {
+		return err
+	}
+	if err := res.writeState(ctx, b, next, append(ops, claim...)); err != nil {
+		return err
+	}
+	_, _ = res.latest(ctx) // If this fails, a later refresh finds the change.
+	return nil
+}
+
+// writeState replaces the state record of b, together with some operations.
+func (res *Resolver) writeState(ctx context.Context, b *aclSnapshot, next state, ops []backend.TxnOp) error {
+	next.Since, next.Marked = time.Now().UTC(), true
+	op, err := set(stateRecord, next)
+	if err != nil {
+		return err
+	}
+	op.Verb, op.Index = backend.VerbCAS, b.version
+	return res.store.ChangeRecords(ctx, append(ops, op))
+}
+
 var errContended = backend.Errorf(backend.NotReady, "", "the change was not made, because it conflicted with other changes to tokens, policies or roles; try again")
 
-// sweep returns the operations that delete long-expired tokens.
-func (b *aclSnapshot) sweep(now time.Time) (ops []backend.TxnOp) {
-	if b.firstExpiry.IsZero() || now.Sub(b.firstExpiry) < expiredFor {
-		return nil
+// sweep returns the operations that delete long-expired tokens and spare markers, except those that a change writes.
+func (b *aclSnapshot) sweep(now time.Time, beside []backend.TxnOp) (ops []backend.TxnOp) {
+	add := func(name string) (more bool) {
+		if !slices.ContainsFunc(beside, func(op backend.TxnOp) bool { return op.Key == name }) {
+			ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: name})
+		}
+		return len(ops) < maxSwept
 	}
-	for hash, t := range b.tokens {
-		if len(ops) < maxSwept && t.expired(now.Add(-expiredFor)) {
-			ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + hash})
+	for t := range b.byExpiry.values() {
+		if !t.expired(now.Add(-expiredFor)) {
+			break
+		}
+		if !add(tokenRecord + t.hash) {
+			return ops
+		}
+	}
+	for name := range b.spareMarkers.all() {
+		if !add(markerRecord + name) {
+			break
 		}
 	}
 	return ops
+}
+
+// put returns the change's only operation, which stores a record.
+func put(name string, r record) ([]backend.TxnOp, error) {
+	op, err := set(name, r)
+	return []backend.TxnOp{op}, err
 }
 
 func set(name string, v any) (backend.TxnOp, error) {
@@ -128,6 +161,12 @@ func (res *Resolver) currentSnapshot(ctx context.Context) (*aclSnapshot, error) 
 	return known.aclSnapshot, nil
 }
 
+// CheckEnabled returns nil if a quorum confirms that the ring has tokens. IsDisabled recognizes the opposite.
+func (res *Resolver) CheckEnabled(ctx context.Context) error {
+	_, err := res.currentSnapshot(ctx)
+	return err
+}
+
 type callerKey struct{}
 
 // OnBehalfOf returns a context in which a change to tokens or policies commits only if the secret still has
@@ -137,8 +176,8 @@ func OnBehalfOf(ctx context.Context, secret string) context.Context {
 }
 
 // edit makes a change in a ring that has tokens, on behalf of the caller in ctx if there is one.
-func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.TxnOp, error)) error {
-	return res.change(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
+func (res *Resolver) edit(ctx context.Context, do change) error {
+	return res.commit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		if !b.enabled {
 			return nil, errDisabled
 		}
@@ -151,8 +190,7 @@ func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.
 				return nil, backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": the token with AccessorID '%s' lacks permission 'acl:write'", rights.Accessor)
 			}
 		}
-		op, err := do(b)
-		return []backend.TxnOp{op}, err
+		return do(b)
 	})
 }
 

@@ -62,7 +62,7 @@ func TestInvalidTokens(t *testing.T) {
 
 // storeAsBefore replaces the rules of the policy "limit" as an earlier version would.
 func (s *scenario) storeAsBefore(rules string) {
-	require.NoError(s, s.manager.change(s.Context(), func(*aclSnapshot) ([]backend.TxnOp, error) {
+	require.NoError(s, s.manager.commit(s.Context(), func(*aclSnapshot) ([]backend.TxnOp, error) {
 		op, err := set(policyRecord+s.limit.ID, map[string]string{"ID": s.limit.ID, "Name": "limit", "Rules": rules})
 		return []backend.TxnOp{op}, err
 	}))
@@ -109,7 +109,7 @@ func TestStoredPolicies(t *testing.T) {
 			records[name] = e.Value
 		}
 		s.agent = newResolver(s.T, newRing(s.T), "")
-		_, err := s.agent.Restore(s.Context(), records)
+		_, err := s.agent.Restore(s.Context(), records, RestoreOptions{})
 		require.NoError(s, err)
 		s.expect("allowed", s.root, "k")
 		s.expect("denied", s.secret, "app/k")

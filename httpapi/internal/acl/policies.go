@@ -15,12 +15,7 @@ func (res *Resolver) Policies(ctx context.Context) ([]*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]*Policy, 0, len(b.policies))
-	for _, p := range b.policies {
-		all = append(all, p)
-	}
-	slices.SortFunc(all, func(a, b *Policy) int { return strings.Compare(a.Name, b.Name) })
-	return all, nil
+	return slices.SortedFunc(b.policies.values(), func(a, b *Policy) int { return strings.Compare(a.Name, b.Name) }), nil
 }
 
 // Policy returns the policy with the given ID or name.
@@ -36,15 +31,22 @@ func (b *aclSnapshot) policy(name string) (*Policy, error) {
 	if name == consulReadPolicy {
 		name = ReadPolicy
 	}
-	if p := b.policies[name]; p != nil {
+	if p := b.policyByID(name); p != nil {
 		return p, nil
 	}
-	for _, p := range b.policies {
-		if p.Name == name {
-			return p, nil
-		}
+	if p, ok := b.named(policyRecord, name).(*Policy); ok {
+		return p, nil
 	}
 	return nil, ErrNoPolicy
+}
+
+// policyByID returns a policy, or nil. A lost one appears without rules, so that an update of a token keeps the link to it,
+// and so that it can be written again or deleted.
+func (b *aclSnapshot) policyByID(id string) *Policy {
+	if b.isLost(policyRecord + id) {
+		return &Policy{ID: id, Name: lostName}
+	}
+	return b.policies.get(id)
 }
 
 // PutPolicy creates a policy or, if want has an ID, replaces that policy.
@@ -53,33 +55,33 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 		return nil, err
 	}
 	var p Policy
-	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, err error) {
+	err := res.edit(ctx, func(b *aclSnapshot) (_ []backend.TxnOp, err error) {
 		p = want
-		before := b.policies[p.ID]
+		before := b.policyByID(p.ID)
 		switch {
 		case p.ID != "" && before == nil:
-			return op, ErrNoPolicy
+			return nil, ErrNoPolicy
 		case before != nil && isBuiltIn(before.ID):
-			return op, invalidf("the policy %s is built in and cannot be changed", before.Name)
-		case before == nil && len(b.policies) >= MaxPolicies:
-			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d policies, its limit; delete some", len(b.policies))
+			return nil, invalidf("the policy %s is built in and cannot be changed", before.Name)
+		case before == nil && b.policies.len() >= MaxPolicies:
+			return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d policies, its limit; delete some", b.policies.len())
 		case before == nil:
 			p.ID = uuid.NewV4().String()
 		default:
 			p.index = before.index
 		}
 		if other, err := b.policy(p.Name); err == nil && other.ID != p.ID {
-			return op, invalidf("Invalid Policy: A Policy with Name %q already exists", p.Name)
+			return nil, invalidf("Invalid Policy: A Policy with Name %q already exists", p.Name)
 		}
 		if p.enforced, err = p.compile(before, res.datacenter); err != nil {
-			return op, invalidf("Invalid Policy: the rules: %w", err)
+			return nil, invalidf("Invalid Policy: the rules: %w", err)
 		}
-		return set(policyRecord+p.ID, &p)
+		return put(policyRecord+p.ID, &p)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if stored := res.known.Load().policies[p.ID]; stored != nil && stored.index > p.index {
+	if stored := res.known.Load().policies.get(p.ID); stored != nil && stored.index > p.index {
 		return stored, nil // with its indexes
 	}
 	return &p, nil
@@ -116,14 +118,14 @@ func (p *Policy) compile(before *Policy, datacenter string) (string, error) {
 
 // DeletePolicy deletes a policy. Its tokens and roles lose its rules within seconds.
 func (res *Resolver) DeletePolicy(ctx context.Context, name string) error {
-	return res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+	return res.edit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		p, err := b.policy(name)
 		if err != nil {
-			return op, err
+			return nil, err
 		}
 		if isBuiltIn(p.ID) {
-			return op, invalidf("the policy %s is built in and cannot be deleted", p.Name)
+			return nil, invalidf("the policy %s is built in and cannot be deleted", p.Name)
 		}
-		return backend.TxnOp{Verb: backend.VerbDelete, Key: policyRecord + p.ID}, nil
+		return b.deleteLinked(policyRecord + p.ID), nil
 	})
 }

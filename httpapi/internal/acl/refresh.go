@@ -141,19 +141,21 @@ func (res *Resolver) load(state *backend.Entry, epoch uint64, known *timedSnapsh
 	switch {
 	case state == nil:
 		return noTokens, nil
-	case before.enabled && before.version == state.ModifyIndex && known.epoch == epoch:
+	case !before.enabled || known.epoch != epoch:
+	case before.version == state.ModifyIndex:
 		return before, nil
-	}
-	if b := res.applyOwnChange(state, epoch); b != nil {
-		return b, nil
+	default:
+		if b := res.replay(before, state); b != nil {
+			return b, nil
+		}
 	}
 	ctx, cancel := context.WithTimeout(res.ctx, timeout)
 	defer cancel()
-	page, err := res.store.Records(ctx, "")
+	entries, err := res.list(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	return readSnapshot(page, before, res.datacenter)
+	return readSnapshot(entries, before, res.datacenter)
 }
 
 // latest returns a snapshot that includes every change made before the call.

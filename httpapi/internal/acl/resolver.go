@@ -48,7 +48,6 @@ type Resolver struct {
 	used       atomic.Bool                   // a request has arrived since the last refresh
 	early      chan struct{}                 // requests a refresh within the rate limit for unknown tokens
 	changeLock chan struct{}                 // held while this agent changes the records
-	ownChange  atomic.Pointer[ownChange]     // nil until this agent has sent a change
 	cursorKey  atomic.Pointer[cursorKey]     // nil until a cursor has been sealed or opened
 
 	mu        sync.Mutex
@@ -73,6 +72,7 @@ func New(store Store, recovery, datacenter string) *Resolver {
 	res.last.Store(&refreshResult{superseded: make(chan struct{})})
 	res.ctx, res.cancel = context.WithCancel(context.Background())
 	res.wg.Go(res.run)
+	res.wg.Go(res.keepSettled)
 	return res
 }
 

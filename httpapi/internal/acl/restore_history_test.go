@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -97,7 +98,7 @@ func (h *history) change() {
 // levels returns a token's level for acl and for each class of keys. It checks the combined policies against
 // a single policy with all their rules.
 func (h *history) levels(b *aclSnapshot, hash string) map[string]Level {
-	t := b.tokens[hash]
+	t := b.tokens.get(hash)
 	if t == nil {
 		return nil
 	}
@@ -125,7 +126,7 @@ func (h *history) levels(b *aclSnapshot, hash string) map[string]Level {
 
 func (h *history) restore(saved *aclSnapshot, records map[string][]byte) {
 	before := h.now()
-	done, err := h.res.Restore(h.Context(), records)
+	done, err := h.res.Restore(h.Context(), records, RestoreOptions{})
 	require.NoError(h, err)
 	after := h.now()
 	h.requireInvariants(after)
@@ -133,22 +134,21 @@ func (h *history) restore(saved *aclSnapshot, records map[string][]byte) {
 	about := func(t *Token) string {
 		return strings.Join(slices.DeleteFunc(slices.Clone(done.Warnings), func(line string) bool { return !strings.HasPrefix(line, t.label()) }), "\n")
 	}
-	for hash, t := range before.tokens {
-		kept := after.tokens[hash]
+	for hash, t := range before.tokens.all() {
+		kept := after.tokens.get(hash)
 		require.Equal(h, t.Accessor, kept.Accessor)
-		require.Equal(h, saved.tokens[hash] == nil, slices.Contains(done.Warnings, t.label()+unsavedNote), "%s: %q", t.label(), done.Warnings)
-		require.Subset(h, kept.Policies, liveLinks(before.policies, t.Policies))
+		require.Subset(h, kept.Policies, before.withoutDeleted(policyRecord, t.Policies))
 		require.LessOrEqual(h, len(kept.Policies), len(t.Policies))
 	}
-	for hash, t := range saved.tokens {
+	for hash, t := range saved.tokens.all() {
 		switch {
-		case after.tokens[hash] == nil:
+		case after.tokens.get(hash) == nil:
 			require.Contains(h, strings.Join(done.Warnings, "\n"), fmt.Sprintf("token %.8s (%q) is left out", t.Accessor, t.Description))
-		case before.tokens[hash] == nil:
+		case before.tokens.get(hash) == nil:
 			require.Equal(h, h.levels(saved, hash), h.levels(after, hash), "a restored token has the permissions that were saved")
 		}
 	}
-	for hash, t := range after.tokens {
+	for hash, t := range after.tokens.all() {
 		if !before.enabled && hash != anonymousHash {
 			continue
 		}
@@ -165,12 +165,25 @@ func (h *history) restore(saved *aclSnapshot, records map[string][]byte) {
 	}
 }
 
+// takeOver checks that every token then has exactly the permissions that were saved, and that no other exists.
+func (h *history) takeOver(saved *aclSnapshot, records map[string][]byte) {
+	_, err := h.res.Restore(h.Context(), records, RestoreOptions{TakeOver: true})
+	require.NoError(h, err)
+	after := h.now()
+	h.requireInvariants(after)
+	require.ElementsMatch(h, descriptions(saved), descriptions(after))
+	require.Equal(h, saved.tokens.len(), after.tokens.len())
+	for hash := range saved.tokens.all() {
+		require.Equal(h, h.levels(saved, hash), h.levels(after, hash))
+	}
+}
+
 // descriptions identifies the versions of all policies and roles.
 func descriptions(b *aclSnapshot) (all []string) {
-	for _, p := range b.policies {
+	for _, p := range b.policies.all() {
 		all = append(all, p.Description)
 	}
-	for _, r := range b.roles {
+	for _, r := range b.roles.all() {
 		all = append(all, r.Description)
 	}
 	return all
@@ -191,18 +204,26 @@ func reports(text, key string, l Level) bool {
 
 func (h *history) requireInvariants(b *aclSnapshot) {
 	var unique []string
-	for _, p := range b.policies {
+	for _, p := range b.policies.all() {
 		unique = append(unique, policyRecord+p.Name)
 	}
-	for _, r := range b.roles {
+	for _, r := range b.roles.all() {
 		unique = append(unique, roleRecord+r.Name)
 	}
-	for hash, t := range b.tokens {
+	for hash, t := range b.tokens.all() {
 		unique = append(unique, hash, hashOf(t.Accessor))
 		for _, id := range slices.Concat(t.Policies, t.Roles) {
 			unique = append(unique, hash+id)
 		}
 	}
+	for name := range b.links.all() {
+		require.False(h, b.isLost(name), name)
+	}
+	listed, err := readSnapshot(copyOf(h.T, h.ring), noTokens, testDatacenter)
+	require.NoError(h, err)
+	require.Equal(h, maps.Collect(listed.links.all()), maps.Collect(b.links.all()))
+	require.Equal(h, maps.Collect(listed.spareMarkers.all()), maps.Collect(b.spareMarkers.all()))
+	require.Equal(h, []int{b.tokens.len(), b.policies.len() + b.roles.len()}, []int{b.byAccessor.len(), b.byName.len()})
 	slices.Sort(unique)
 	require.Equal(h, slices.Compact(slices.Clone(unique)), unique)
 	for name, value := range recordsOf(h.T, h.ring) {
@@ -239,7 +260,8 @@ func TestRestoreHistories(t *testing.T) {
 						h.change()
 					}
 					saved, records := h.now(), recordsOf(t, h.ring)
-					restores = append(restores, func() { h.restore(saved, records) })
+					h.requireInvariants(saved)
+					restores = append(restores, func() { pick(h, h.restore, h.restore, h.takeOver)(saved, records) })
 					if h.rand.IntN(5) == 0 {
 						h.startRing()
 					}
@@ -263,22 +285,22 @@ func TestRestoreAfterInterruptedRestore(t *testing.T) {
 				return op
 			}
 			ctx, res := t.Context(), newResolver(t, newRing(t), "")
-			_, err := res.stage(ctx, []backend.TxnOp{token("left over")})
+			_, err := res.stage(ctx, noTokens, []backend.TxnOp{token("left over")})
 			require.NoError(t, err)
 			if bootstrap {
 				_, _, err := res.Bootstrap(ctx)
 				require.NoError(t, err)
 			}
 			records := map[string][]byte{stateRecord: nil}
-			for i := range 2*restoreBatch + 1 {
+			for i := range 2*maxBatch + 1 {
 				op := token(fmt.Sprint(i))
 				records[op.Key] = op.Value
 			}
-			done, err := res.Restore(ctx, records)
+			done, err := res.Restore(ctx, records, RestoreOptions{})
 			require.NoError(t, err)
-			_, err = res.stage(ctx, nil)
-			require.NoError(t, err, "a late bootstrap deletes nothing")
-			require.NoError(t, res.change(ctx, func(*aclSnapshot) ([]backend.TxnOp, error) { return nil, nil }))
+			_, err = res.stage(ctx, noTokens, nil)
+			require.ErrorIs(t, err, backend.ErrConflict, "a late bootstrap deletes nothing")
+			res = newResolver(t, res.store, "")
 			for i := range done.Tokens {
 				_, err := res.Resolve(ctx, fmt.Sprint(i))
 				require.NoError(t, err)

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -10,105 +11,87 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// A restorePlan holds the writes that add a snapshot's records to those of a ring.
+// A restorePlan holds the records that a ring has after a restore.
 type restorePlan struct {
 	from, after *aclSnapshot
-	// writes names the records of after that the ring lacks. Names and accessors are unique after each write,
-	// and a record follows those that it links to.
-	writes []string
 	// notes describes what is not restored as it was saved.
 	notes []string
+}
+
+func newRestorePlan(from *aclSnapshot) *restorePlan {
+	p := &restorePlan{from: from, after: newSnapshot(from.datacenter)}
+	p.after.enabled = true
+	return p
 }
 
 // planRestore plans a restore. A saved policy or role replaces the ring's with the same ID or, failing that,
 // the same name, but no two replace the same one. The ring's tokens keep their links, so that a restore
 // undoes no demotion.
 func planRestore(ring, from *aclSnapshot) *restorePlan {
-	p := &restorePlan{from: from, after: &aclSnapshot{
-		enabled: true, datacenter: from.datacenter, tokens: maps.Clone(ring.tokens), policies: maps.Clone(ring.policies), roles: maps.Clone(ring.roles),
-	}}
+	p := newRestorePlan(from)
+	for name, r := range ring.records() {
+		p.after.add(name, r)
+	}
 	policyIDs, roleIDs := idMap{}, idMap{}
 	for _, at := range place(ring.policies, from.policies, func(p *Policy) string { return p.Name }) {
-		policy := *from.policies[at.savedID]
+		policy := *from.policies.get(at.savedID)
 		p.noteName("policy", policy.Name, at.name)
 		policyIDs[at.savedID], policy.ID, policy.Name = at.id, at.id, at.name
-		if old := ring.policies[at.id]; old == nil || !old.sameContent(&policy) {
-			p.put(policyRecord+at.id, &policy)
-		}
+		p.after.add(policyRecord+at.id, &policy)
 	}
 	for _, at := range place(ring.roles, from.roles, func(r *Role) string { return r.Name }) {
-		role := *from.roles[at.savedID]
+		role := *from.roles.get(at.savedID)
 		p.noteName("role", role.Name, at.name)
-		roleIDs[at.savedID], role.ID, role.Name, role.Policies = at.id, at.id, at.name, policyIDs.savedLinks(role.Policies)
-		if old := ring.roles[at.id]; old == nil || !old.sameContent(&role) {
-			p.put(roleRecord+at.id, &role)
-		}
+		roleIDs[at.savedID], role.ID, role.Name, role.Policies = at.id, at.id, at.name, p.savedLinks(policyIDs, policyRecord, role.Policies)
+		p.after.add(roleRecord+at.id, &role)
 	}
 	// The ring's links to a deleted policy or role apply again when it returns. That must hold even if it
 	// returns under another ID, or a token could regain a grant without the deny rules that went with it.
-	for id, r := range p.after.roles {
+	for _, r := range slices.Collect(p.after.roles.values()) {
 		role := *r
 		if role.Policies = policyIDs.ringLinks(r.Policies); !slices.Equal(role.Policies, r.Policies) {
-			p.put(roleRecord+id, &role)
+			p.after.add(roleRecord+r.ID, &role)
 		}
 	}
 	now := time.Now()
-	for hash, t := range ring.tokens {
+	for hash, t := range ring.tokens.all() {
 		token := *t
 		token.Policies, token.Roles = policyIDs.ringLinks(t.Policies), roleIDs.ringLinks(t.Roles)
 		if !t.expired(now) && !t.sameGrants(&token) {
-			p.put(tokenRecord+hash, &token)
+			p.after.add(tokenRecord+hash, &token)
 		}
 	}
 	p.addTokens(policyIDs, roleIDs, now)
-	p.noteUnsavedTokens(ring, now)
 	return p
-}
-
-const unsavedNote = " is not in the snapshot, and stays valid. Delete it if you have revoked it in another ring"
-
-// noteUnsavedTokens names the ring's tokens that the snapshot lacks. Only the operator knows whether such a token is
-// new here, or was revoked in the ring that saved the snapshot, as when a region returns from being a standby.
-func (p *restorePlan) noteUnsavedTokens(ring *aclSnapshot, now time.Time) {
-	for _, hash := range slices.Sorted(maps.Keys(ring.tokens)) {
-		if t := ring.tokens[hash]; p.from.tokens[hash] == nil && !t.expired(now) {
-			p.notes = append(p.notes, t.label()+unsavedNote)
-		}
-	}
 }
 
 // addTokens adds the saved tokens that the ring lacks, on the conditions that apply to a new token.
 func (p *restorePlan) addTokens(policyIDs, roleIDs idMap, now time.Time) {
 	accessors := map[string]bool{} // hashed, for comparison with secrets
-	for _, t := range p.after.tokens {
+	for _, t := range p.after.tokens.all() {
 		accessors[hashOf(t.Accessor)] = true
 	}
 	newestFirst := func(a, b *Token) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.hash, b.hash)) }
-	for _, saved := range slices.SortedFunc(maps.Values(p.from.tokens), newestFirst) {
+	for _, saved := range slices.SortedFunc(p.from.tokens.values(), newestFirst) {
 		t, accessor := *saved, hashOf(saved.Accessor)
-		t.Policies, t.Roles = policyIDs.savedLinks(t.Policies), roleIDs.savedLinks(t.Roles)
-		switch old := p.after.tokens[t.hash]; {
+		t.Policies, t.Roles = p.savedLinks(policyIDs, policyRecord, t.Policies), p.savedLinks(roleIDs, roleRecord, t.Roles)
+		switch old := p.after.tokens.get(t.hash); {
 		case t.expired(now):
 		case old != nil && old.Accessor == t.Accessor:
 			kept := *old
-			kept.Policies, kept.Roles = liveLinks(p.after.policies, old.Policies), liveLinks(p.after.roles, old.Roles)
+			kept.Policies, kept.Roles = p.after.withoutDeleted(policyRecord, old.Policies), p.after.withoutDeleted(roleRecord, old.Roles)
 			if !kept.sameGrants(&t) {
 				p.notes = append(p.notes, t.label()+" keeps its current policies, roles and identities, which differ from the snapshot's")
 			}
-		case old != nil, accessors[accessor], accessors[t.hash], p.after.tokens[accessor] != nil, accessor == t.hash,
+		case old != nil, accessors[accessor], accessors[t.hash], p.after.tokens.get(accessor) != nil, accessor == t.hash,
 			(t.Accessor == AnonymousToken) != (t.hash == anonymousHash):
 			// The whole accessor may be another token's secret.
 			p.notes = append(p.notes, fmt.Sprintf("token %.8s (%.60q) is left out, because its accessor or secret is already in use", t.Accessor, t.Description))
 		default:
-			accessors[accessor] = true
-			p.put(tokenRecord+t.hash, &t)
+			accessors[accessor], t.Inherited = true, t.Inherited || p.from.mayManage(saved)
+			p.after.add(tokenRecord+t.hash, &t)
 		}
 	}
-}
-
-func (p *restorePlan) put(name string, r record) {
-	p.after.add(name, r)
-	p.writes = append(p.writes, name)
 }
 
 func (p *restorePlan) noteName(kind, saved, name string) {
@@ -117,14 +100,28 @@ func (p *restorePlan) noteName(kind, saved, name string) {
 	}
 }
 
-// ops returns the first writes, up to a limit.
-func (p *restorePlan) ops(limit int) (ops []backend.TxnOp, _ error) {
-	for _, name := range p.writes[:min(limit, len(p.writes))] {
-		op, err := set(name, p.after.record(name))
+// ops returns the operations that lead from the ring's records to those of the plan.
+func (p *restorePlan) ops(ring *aclSnapshot) (ops []backend.TxnOp, _ error) {
+	if !ring.enabled { // Even a snapshot without tokens enables ACLs.
+		ops = []backend.TxnOp{}
+	}
+	for name, r := range p.after.records() {
+		old := ring.record(name)
+		if old == r {
+			continue
+		}
+		op, err := set(name, r)
 		if err != nil {
 			return nil, err
 		}
-		ops = append(ops, op)
+		if was, err := set(name, old); err != nil || !bytes.Equal(was.Value, op.Value) {
+			ops = append(ops, op)
+		}
+	}
+	for name := range ring.records() {
+		if p.after.record(name) == nil {
+			ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: name})
+		}
 	}
 	return ops, nil
 }
@@ -132,8 +129,9 @@ func (p *restorePlan) ops(limit int) (ops []backend.TxnOp, _ error) {
 // A placement is the ID and the name that a saved policy or role gets in the ring.
 type placement struct{ savedID, id, name string }
 
-// place gives each saved policy or role an ID and a name of its own, in the order in which to write them.
-func place[R any](ring, saved map[string]*R, nameOf func(*R) string) (placed []placement) {
+// place gives each saved policy or role an ID and a name of its own.
+func place[R any](ringTable, savedTable table[*R], nameOf func(*R) string) (placed []placement) {
+	ring, saved := maps.Collect(ringTable.all()), maps.Collect(savedTable.all())
 	holders, wanted, replaced := map[string]string{}, map[string]bool{}, map[string]bool{}
 	for id, r := range ring {
 		holders[nameOf(r)] = id
@@ -186,22 +184,8 @@ func (m idMap) ringLinks(ids []string) (links []string) {
 
 // savedLinks translates the links of a saved record. It drops those to records that were deleted before the
 // snapshot, which the ring may have.
-func (m idMap) savedLinks(ids []string) []string { return m.ringLinks(liveLinks(m, ids)) }
-
-// liveLinks returns the IDs that are among the keys of records.
-func liveLinks[R any](records map[string]R, ids []string) []string {
-	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
-		_, found := records[id]
-		return !found
-	})
-}
-
-func (p *Policy) sameContent(o *Policy) bool {
-	return p.Name == o.Name && p.Description == o.Description && p.Rules == o.Rules && p.enforced == o.enforced && slices.Equal(p.Datacenters, o.Datacenters)
-}
-
-func (r *Role) sameContent(o *Role) bool {
-	return r.Name == o.Name && r.Description == o.Description && slices.Equal(r.Policies, o.Policies) && r.SameIdentities(o.Identities)
+func (p *restorePlan) savedLinks(m idMap, kind string, ids []string) []string {
+	return m.ringLinks(p.from.withoutDeleted(kind, ids))
 }
 
 func (t *Token) sameGrants(o *Token) bool {

@@ -34,15 +34,15 @@ func (p *restorePlan) widened(before *aclSnapshot) (lines []string) {
 		}
 	}
 	// The tokens of a plan share their caches with the ring's, so rightsOf must not be used here.
-	if t := p.after.tokens[anonymousHash]; t != nil {
+	if t := p.after.tokens.get(anonymousHash); t != nil {
 		report("the anonymous token gives requests without a token", none, p.after.merge(t).rights)
 	}
 	if !before.enabled { // Every caller had every permission.
 		return lines
 	}
 	now := time.Now()
-	for _, t := range slices.SortedFunc(maps.Values(p.after.tokens), func(a, b *Token) int { return cmp.Compare(a.Accessor, b.Accessor) }) {
-		switch old := before.tokens[t.hash]; {
+	for _, t := range slices.SortedFunc(p.after.tokens.values(), func(a, b *Token) int { return cmp.Compare(a.Accessor, b.Accessor) }) {
+		switch old := before.tokens.get(t.hash); {
 		case t.hash == anonymousHash, t.expired(now):
 		case old != nil:
 			was, is := before.merge(old).rights, p.after.merge(t).rights
@@ -50,39 +50,11 @@ func (p *restorePlan) widened(before *aclSnapshot) (lines []string) {
 			if was.May(Write, ACL, "") && !is.May(Write, ACL, "") {
 				lines = append(lines, t.label()+" can no longer manage tokens; if no other can, use an agent's recovery_token")
 			}
-		case p.from.tokens[t.hash] != nil:
+		case p.from.tokens.get(t.hash) != nil:
 			report(t.label()+" is added with", none, p.after.merge(t).rights)
 		}
 	}
 	return lines
-}
-
-// widenedMeanwhile names the tokens that have permissions between two batches which they have neither before nor
-// afterward, because one policy has returned without another's deny rules.
-func (p *restorePlan) widenedMeanwhile(before, now *aclSnapshot) (lines []string) {
-	if !before.enabled || before.version == now.version {
-		return nil
-	}
-	for hash, old := range before.tokens {
-		t := now.tokens[hash]
-		if t == nil {
-			continue
-		}
-		is := now.merge(t).rights
-		if is.exceeds(p.after.merge(p.after.tokens[hash]).rights) && is.exceeds(before.merge(old).rights) {
-			lines = append(lines, t.label()+" may have had further permissions while the restore was incomplete; check the audit log")
-		}
-	}
-	return lines
-}
-
-func (r *Rights) exceeds(other *Rights) bool {
-	if !slices.Equal(r.sets, other.sets) {
-		for range r.beyond(other) {
-			return true
-		}
-	}
-	return false
 }
 
 // label names a token for an operator.

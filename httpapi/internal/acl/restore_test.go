@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,11 +31,11 @@ func TestRestore(t *testing.T) {
 		return rights.May(Write, Key, key)
 	}
 	none := newResolver(t, newRing(t), "")
-	n, err := none.Restore(ctx, nil)
+	n, err := none.Restore(ctx, nil, RestoreOptions{})
 	require.NoError(t, err)
 	require.Zero(t, n)
 	require.False(t, none.Enabled())
-	n, err = none.Restore(ctx, records)
+	n, err = none.Restore(ctx, records, RestoreOptions{})
 	require.NoError(t, err)
 	require.Equal(t, Restored{Tokens: 2}, n)
 	require.True(t, may(none, first, "k"))
@@ -50,7 +49,7 @@ func TestRestore(t *testing.T) {
 	require.NoError(t, err)
 	_, ownApp, err := others.PutToken(ctx, Token{Policies: []string{"app"}}, "", true)
 	require.NoError(t, err)
-	_, err = others.Restore(ctx, records)
+	_, err = others.Restore(ctx, records, RestoreOptions{})
 	require.NoError(t, err)
 	for secret, key := range map[string]string{own: "k", first: "k", app: "app/k", ownApp: "app/k"} {
 		require.True(t, may(others, secret, key))
@@ -61,35 +60,32 @@ func TestRestore(t *testing.T) {
 	require.Len(t, all, 3)
 	require.NotEqual(t, p.ID, here.ID)
 
-	_, err = none.Restore(ctx, map[string][]byte{"policy/x": []byte("{")})
+	_, err = none.Restore(ctx, map[string][]byte{"policy/x": []byte("{")}, RestoreOptions{})
 	require.Equal(t, backend.Internal, backend.CodeOf(err))
 }
 
 // A restore cannot enable ACLs once another agent has begun to delete what it has staged.
 func TestStagingIsExclusive(t *testing.T) {
 	ctx, r := t.Context(), newRing(t)
-	restore, err := newResolver(t, r, "").stage(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: policyRecord + "p"}})
+	restore, err := newResolver(t, r, "").stage(ctx, noTokens, []backend.TxnOp{{Verb: backend.VerbSet, Key: policyRecord + "p"}})
 	require.NoError(t, err)
-	bootstrap, err := newResolver(t, r, "").stage(ctx, nil)
+	bootstrap, err := newResolver(t, r, "").stage(ctx, noTokens, nil)
 	require.NoError(t, err)
 	require.ErrorIs(t, r.ChangeRecords(ctx, restore), backend.ErrConflict)
 	require.NoError(t, r.ChangeRecords(ctx, bootstrap))
 	require.Empty(t, recordsOf(t, r))
 }
 
-func TestRestoreReportsPassingGainsAndLostAdministrators(t *testing.T) {
-	state := func(version uint64, rules ...string) *aclSnapshot {
+func TestRestoreReportsLostAdministrators(t *testing.T) {
+	state := func(rules string) *aclSnapshot {
 		b := newSnapshot("")
-		b.enabled, b.version, b.tokens["hash"] = true, version, &Token{Accessor: "a", Policies: []string{"0", "1"}, hash: "hash"}
-		for i, text := range rules {
-			b.policies[fmt.Sprint(i)] = &Policy{rules: mustParse(text)}
-		}
+		b.enabled = true
+		b.add(tokenRecord+"hash", &Token{Accessor: "a", Policies: []string{"p"}, hash: "hash"})
+		b.add(policyRecord+"p", &Policy{rules: mustParse(rules)})
 		return b
 	}
-	before, between, after := state(1), state(2, `acl = "write"`), state(3, `acl = "write"`, `acl = "deny"`)
+	after := state(`acl = "deny"`)
 	plan := &restorePlan{from: after, after: after}
-	require.Empty(t, plan.widened(before))
-	require.Empty(t, plan.widenedMeanwhile(before, after))
-	require.Len(t, plan.widenedMeanwhile(before, between), 1)
-	require.Contains(t, plan.widened(between)[0], "can no longer manage tokens")
+	require.Empty(t, plan.widened(state("")))
+	require.Contains(t, plan.widened(state(`acl = "write"`))[0], "can no longer manage tokens")
 }

@@ -11,6 +11,8 @@ import (
 type Rights struct {
 	// Accessor identifies the token without revealing its secret. Name describes it for people.
 	Accessor, Name string
+	// Suspended, if not empty, says why the token has no rights, whatever its other policies allow.
+	Suspended string
 	// all is set if everything is allowed.
 	all bool
 	// sets holds the rules of each policy. They are combined at each lookup, so that all tokens share one copy.

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"context"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,7 +42,7 @@ func (res *Resolver) Roles(ctx context.Context) ([]*Role, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.SortedFunc(maps.Values(b.roles), func(a, b *Role) int { return strings.Compare(a.Name, b.Name) }), nil
+	return slices.SortedFunc(b.roles.values(), func(a, b *Role) int { return strings.Compare(a.Name, b.Name) }), nil
 }
 
 // Role returns the role with the given ID or name.
@@ -56,19 +55,33 @@ func (res *Resolver) Role(ctx context.Context, name string) (*Role, error) {
 }
 
 func (b *aclSnapshot) role(name string) (*Role, error) {
-	if r := b.roles[name]; r != nil {
+	if r := b.roleByID(name); r != nil {
 		return r, nil
 	}
-	for _, r := range b.roles {
-		if r.Name == name {
-			return r, nil
-		}
+	if r, ok := b.named(roleRecord, name).(*Role); ok {
+		return r, nil
 	}
 	return nil, ErrNoRole
 }
 
-// RolesOf returns the token's roles that still exist. The token must come from this resolver.
-func (res *Resolver) RolesOf(t *Token) []*Role { return existing(res.known.Load().roles, t.Roles) }
+// roleByID is like policyByID.
+func (b *aclSnapshot) roleByID(id string) *Role {
+	if b.isLost(roleRecord + id) {
+		return &Role{ID: id, Name: lostName}
+	}
+	return b.roles.get(id)
+}
+
+// RolesOf returns the token's roles that were not deleted. The token must come from this resolver.
+func (res *Resolver) RolesOf(t *Token) (found []*Role) {
+	b := res.known.Load()
+	for _, id := range t.Roles {
+		if r := b.roleByID(id); r != nil {
+			found = append(found, r)
+		}
+	}
+	return found
+}
 
 // PutRole creates a role or, if want has an ID, replaces that role. Policies are given by ID or name.
 func (res *Resolver) PutRole(ctx context.Context, want Role) (*Role, error) {
@@ -76,30 +89,30 @@ func (res *Resolver) PutRole(ctx context.Context, want Role) (*Role, error) {
 		return nil, err
 	}
 	var r Role
-	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, err error) {
+	err := res.edit(ctx, func(b *aclSnapshot) (_ []backend.TxnOp, err error) {
 		r = want
-		switch before := b.roles[r.ID]; {
+		switch before := b.roleByID(r.ID); {
 		case r.ID != "" && before == nil:
-			return op, ErrNoRole
-		case before == nil && len(b.roles) >= MaxRoles:
-			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d roles, its limit; delete some", len(b.roles))
+			return nil, ErrNoRole
+		case before == nil && b.roles.len() >= MaxRoles:
+			return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d roles, its limit; delete some", b.roles.len())
 		case before == nil:
 			r.ID = uuid.NewV4().String()
 		default:
 			r.index = before.index
 		}
 		if other, err := b.role(r.Name); err == nil && other.ID != r.ID {
-			return op, invalidf("Invalid Role: A Role with Name %q already exists", r.Name)
+			return nil, invalidf("Invalid Role: A Role with Name %q already exists", r.Name)
 		}
 		if r.Policies, err = b.policyIDs("role", want.Policies); err != nil {
-			return op, err
+			return nil, err
 		}
-		return set(roleRecord+r.ID, &r)
+		return put(roleRecord+r.ID, &r)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if stored := res.known.Load().roles[r.ID]; stored != nil && stored.index > r.index {
+	if stored := res.known.Load().roles.get(r.ID); stored != nil && stored.index > r.index {
 		return stored, nil // with its indexes
 	}
 	return &r, nil
@@ -134,11 +147,11 @@ func (b *aclSnapshot) roleIDs(names []string) (ids []string, _ error) {
 
 // DeleteRole deletes a role. Its tokens lose its policies and identities within seconds.
 func (res *Resolver) DeleteRole(ctx context.Context, name string) error {
-	return res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+	return res.edit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		r, err := b.role(name)
 		if err != nil {
-			return op, err
+			return nil, err
 		}
-		return backend.TxnOp{Verb: backend.VerbDelete, Key: roleRecord + r.ID}, nil
+		return b.deleteLinked(roleRecord + r.ID), nil
 	})
 }

@@ -76,7 +76,7 @@ func TestRoles(t *testing.T) {
 		require.NoError(s, err)
 		s.putPolicy(Policy{Name: "limit"})
 		here := s.putRole(Role{Name: "limited"})
-		_, err = s.manager.Restore(s.Context(), records)
+		_, err = s.manager.Restore(s.Context(), records, RestoreOptions{})
 		require.NoError(s, err)
 		s.expect("allowed", s.secret, "app/k")
 		s.expect("denied", s.secret, "app/hidden")

@@ -1,8 +1,8 @@
 package acl
 
 import (
-	"cmp"
-	"slices"
+	"fmt"
+	"iter"
 	"strings"
 	"time"
 
@@ -13,15 +13,25 @@ import (
 // immutable.
 type aclSnapshot struct {
 	// enabled is set if the ring has tokens. version is the index of the state record.
-	enabled  bool
-	version  uint64
-	tokens   map[string]*Token // by the hash of the secret
-	policies map[string]*Policy
-	roles    map[string]*Role
-	// firstExpiry is a time before which no token expires, or zero if none ever does.
-	firstExpiry time.Time
+	enabled bool
+	version uint64
+	journal []journalEntry
+	// unsettled is set if the ring must apply owed, and then rewrite its state record, before it makes another change.
+	unsettled bool
+	owed      []backend.TxnOp
 	// datacenter decides which policies and identities have an effect.
 	datacenter string
+
+	tokens   table[*Token] // by the hash of the secret
+	policies table[*Policy]
+	roles    table[*Role]
+	markers  table[*marker] // by the name of the deleted record
+
+	// The other tables are derived from those, so that no change has to search them.
+	byAccessor, byExpiry table[*Token]
+	byName               table[record]
+	links                table[int] // counts the links to each policy and role, by the name of its record
+	spareMarkers         table[bool]
 }
 
 // builtIn lists the policies that every ring has.
@@ -49,153 +59,172 @@ func isBuiltIn(policyID string) bool { return policyID == ManagementPolicy || po
 var noTokens = newSnapshot("")
 
 func newSnapshot(datacenter string) *aclSnapshot {
-	b := &aclSnapshot{tokens: map[string]*Token{}, policies: map[string]*Policy{}, roles: map[string]*Role{}, datacenter: datacenter}
+	b := &aclSnapshot{
+		datacenter: datacenter,
+		tokens:     newTable[*Token](), policies: newTable[*Policy](), roles: newTable[*Role](), markers: newTable[*marker](),
+		byAccessor: newTable[*Token](), byExpiry: newTable[*Token](), byName: newTable[record](), links: newTable[int](), spareMarkers: newTable[bool](),
+	}
 	for _, p := range builtIn {
-		b.policies[p.ID] = p
+		b.add(policyRecord+p.ID, p)
 	}
 	return b
 }
 
-// readSnapshot builds a snapshot from all records. It shares unchanged records with an earlier snapshot.
-func readSnapshot(page *backend.ListResult, before *aclSnapshot, datacenter string) (*aclSnapshot, error) {
+// clone returns a snapshot that can be changed. Two clones of one snapshot must not be made at once.
+func (b *aclSnapshot) clone() *aclSnapshot {
+	c := *b
+	c.tokens, c.policies, c.roles, c.markers = b.tokens.clone(), b.policies.clone(), b.roles.clone(), b.markers.clone()
+	c.byAccessor, c.byExpiry, c.byName = b.byAccessor.clone(), b.byExpiry.clone(), b.byName.clone()
+	c.links, c.spareMarkers = b.links.clone(), b.spareMarkers.clone()
+	return &c
+}
+
+// readSnapshot builds a snapshot from all records, by name. It shares unchanged records with an earlier snapshot.
+func readSnapshot(entries map[string]*backend.Entry, before *aclSnapshot, datacenter string) (*aclSnapshot, error) {
 	b := newSnapshot(datacenter)
-	for _, it := range page.Items {
-		if r := before.record(it.Name); r != nil && modifyIndex(r) == it.Entry.ModifyIndex {
-			b.add(it.Name, r)
-		} else if err := b.decodeAndAdd(it.Name, it.Entry); err != nil && b.record(it.Name) == nil {
+	e := entries[stateRecord]
+	if e == nil {
+		return b, nil
+	}
+	s := decodeState(e.Value)
+	b.enabled, b.version, b.journal, b.unsettled = true, e.ModifyIndex, s.Journal, s.Pending || !s.Marked
+	if s.Pending {
+		entries, b.owed = applyPending(entries)
+	}
+	for name, e := range entries {
+		if r := before.record(name); r != nil && modifyIndex(r) == e.ModifyIndex {
+			b.add(name, r)
+		} else if err := b.decodeAndAdd(name, e); err != nil && b.record(name) == nil {
 			return nil, err
 		}
+	}
+	if !s.Marked {
+		b.presumeDeleted()
 	}
 	return b, nil
 }
 
 // decodeAndAdd decodes a record and adds it to the snapshot.
 func (b *aclSnapshot) decodeAndAdd(name string, e *backend.Entry) error {
-	if name == stateRecord {
-		b.enabled, b.version = true, e.ModifyIndex
-		return nil
-	}
 	r, err := decode(name, e)
 	b.add(name, r)
 	return err
 }
 
+// add adds or replaces a record. It ignores nil.
 func (b *aclSnapshot) add(name string, r record) {
+	if r == nil {
+		return
+	}
+	b.remove(name)
+	_, id, _ := strings.Cut(name, "/")
 	switch r := r.(type) {
 	case *Token:
-		b.tokens[r.hash] = r
-		if !r.Expires.IsZero() && (b.firstExpiry.IsZero() || r.Expires.Before(b.firstExpiry)) {
-			b.firstExpiry = r.Expires
+		b.tokens.set(id, r)
+		b.byAccessor.set(indexKey(r.Accessor, id), r)
+		if !r.Expires.IsZero() {
+			b.byExpiry.set(indexKey(sortable(r.Expires), id), r)
 		}
+		b.countLinks(policyRecord, r.Policies, 1)
+		b.countLinks(roleRecord, r.Roles, 1)
 	case *Policy:
-		b.policies[strings.TrimPrefix(name, policyRecord)] = r
+		b.policies.set(id, r)
+		b.byName.set(indexKey(policyRecord+r.Name, id), r)
 	case *Role:
-		b.roles[strings.TrimPrefix(name, roleRecord)] = r
+		b.roles.set(id, r)
+		b.byName.set(indexKey(roleRecord+r.Name, id), r)
+		b.countLinks(policyRecord, r.Policies, 1)
+	case *marker:
+		b.markers.set(id, r)
+		name = id
 	}
+	b.reviewMarker(name)
 }
 
-// record returns the token, policy or role that is stored under a name, or nil.
+// remove removes a record, if it exists.
+func (b *aclSnapshot) remove(name string) {
+	_, id, _ := strings.Cut(name, "/")
+	switch r := b.record(name).(type) {
+	case nil:
+		return
+	case *Token:
+		b.tokens.delete(id)
+		b.byAccessor.delete(indexKey(r.Accessor, id))
+		b.byExpiry.delete(indexKey(sortable(r.Expires), id))
+		b.countLinks(policyRecord, r.Policies, -1)
+		b.countLinks(roleRecord, r.Roles, -1)
+	case *Policy:
+		b.policies.delete(id)
+		b.byName.delete(indexKey(policyRecord+r.Name, id))
+	case *Role:
+		b.roles.delete(id)
+		b.byName.delete(indexKey(roleRecord+r.Name, id))
+		b.countLinks(policyRecord, r.Policies, -1)
+	case *marker:
+		b.markers.delete(id)
+		name = id
+	}
+	b.reviewMarker(name)
+}
+
+// indexKey returns the key of a record in a derived table. It includes the ID, because a forced removal can bring back a
+// record whose name or accessor another one has taken.
+func indexKey(field, id string) string { return field + "\x00" + id }
+
+func sortable(t time.Time) string { return fmt.Sprintf("%020d", max(0, t.Unix())) }
+
+// record returns the token, policy, role or marker that is stored under a name, or nil.
 func (b *aclSnapshot) record(name string) record {
-	if hash, ok := strings.CutPrefix(name, tokenRecord); ok && b.tokens[hash] != nil {
-		return b.tokens[hash]
-	}
-	if id, ok := strings.CutPrefix(name, policyRecord); ok && b.policies[id] != nil {
-		return b.policies[id]
-	}
-	if id, ok := strings.CutPrefix(name, roleRecord); ok && b.roles[id] != nil {
-		return b.roles[id]
+	kind, id, _ := strings.Cut(name, "/")
+	switch kind + "/" {
+	case tokenRecord:
+		return asRecord(b.tokens.get(id))
+	case policyRecord:
+		return asRecord(b.policies.get(id))
+	case roleRecord:
+		return asRecord(b.roles.get(id))
+	case markerRecord:
+		return asRecord(b.markers.get(id))
 	}
 	return nil
 }
 
-// existing returns the records with the given IDs, except those that were deleted.
-func existing[R any](records map[string]*R, ids []string) (found []*R) {
-	for _, id := range ids {
-		if r := records[id]; r != nil {
-			found = append(found, r)
+// asRecord keeps a nil pointer from becoming a record that is not nil.
+func asRecord[R interface {
+	record
+	comparable
+}](r R) record {
+	var none R
+	if r == none {
+		return nil
+	}
+	return r
+}
+
+// named returns the policy or role with a name, or nil.
+func (b *aclSnapshot) named(kind, name string) record {
+	for _, r := range b.byName.under(indexKey(kind+name, "")) {
+		return r
+	}
+	return nil
+}
+
+// records yields all stored records with their names.
+func (b *aclSnapshot) records() iter.Seq2[string, record] {
+	return func(yield func(string, record) bool) {
+		stored := func(name string, r record) bool {
+			return isBuiltIn(strings.TrimPrefix(name, policyRecord)) || yield(name, r)
 		}
-	}
-	return found
-}
-
-// effectivePolicies returns the IDs of a token's own policies and those of its roles, each once.
-func (b *aclSnapshot) effectivePolicies(t *Token) []string {
-	if len(t.Roles) == 0 {
-		return t.Policies
-	}
-	ids := slices.Clone(t.Policies)
-	for _, r := range existing(b.roles, t.Roles) {
-		ids = append(ids, r.Policies...)
-	}
-	seen := map[string]bool{}
-	return slices.DeleteFunc(ids, func(id string) (repeated bool) {
-		repeated, seen[id] = seen[id], true
-		return repeated
-	})
-}
-
-// resolve returns the rights of the token with the given hash.
-func (b *aclSnapshot) resolve(hash string) (*Rights, error) {
-	if !b.enabled {
-		return Unrestricted, nil
-	}
-	if t := b.tokens[hash]; t != nil && !t.expired(time.Now()) {
-		return b.rightsOf(t), nil
-	}
-	if hash == anonymousHash {
-		return anonymousRights, nil
-	}
-	return nil, ErrUnknownToken
-}
-
-// grant caches a token's rights, with the versions of the roles and policies that they were merged from.
-type grant struct {
-	roles     []*Role // in the token's order; nil for a deleted one
-	policyIDs []string
-	policies  []*Policy // in the order of policyIDs; nil for a deleted one
-	rights    *Rights
-}
-
-func (b *aclSnapshot) rightsOf(t *Token) *Rights {
-	for {
-		g := t.grant.Load()
-		if g != nil && slices.EqualFunc(t.Roles, g.roles, func(id string, r *Role) bool { return b.roles[id] == r }) &&
-			slices.EqualFunc(g.policyIDs, g.policies, func(id string, p *Policy) bool { return b.policies[id] == p }) {
-			return g.rights
-		}
-		if merged := b.merge(t); t.grant.CompareAndSwap(g, merged) {
-			return merged.rights
-		}
+		_ = yieldAll(policyRecord, b.policies, stored) && yieldAll(roleRecord, b.roles, yield) &&
+			yieldAll(tokenRecord, b.tokens, yield) && yieldAll(markerRecord, b.markers, yield)
 	}
 }
 
-func (b *aclSnapshot) merge(t *Token) *grant {
-	g, name := &grant{policyIDs: b.effectivePolicies(t)}, cmp.Or(t.Description, t.Accessor)
-	var all []*rules
-	if t.HasIdentities() {
-		all = append(all, t.rulesIn(b.datacenter))
-	}
-	for _, id := range t.Roles {
-		r := b.roles[id]
-		if g.roles = append(g.roles, r); r != nil && r.HasIdentities() {
-			all = append(all, r.sharedRules(b.datacenter))
+func yieldAll[R record](kind string, t table[R], yield func(string, record) bool) bool {
+	for id, r := range t.all() {
+		if !yield(kind+id, r) {
+			return false
 		}
 	}
-	unreadable := false
-	for _, id := range g.policyIDs {
-		p := b.policies[id]
-		g.policies = append(g.policies, p)
-		switch {
-		case p == nil, !appliesIn(b.datacenter, p.Datacenters):
-		case p.rules == nil:
-			unreadable = true
-		default:
-			all = append(all, p.rules)
-		}
-	}
-	if unreadable { // The unreadable policy may deny what the others allow.
-		all = nil
-	}
-	g.rights = newRights(t.Accessor, name, all)
-	return g
+	return true
 }

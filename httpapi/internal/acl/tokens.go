@@ -40,12 +40,7 @@ func (res *Resolver) bootstrap(ctx context.Context, secret string) (*Token, stri
 		if b.enabled {
 			return nil, b.bootstrapped()
 		}
-		ops, err := res.stage(ctx, nil)
-		if err != nil {
-			return nil, err
-		}
-		op, err := set(tokenRecord+t.hash, t)
-		return append(ops, op), err
+		return put(tokenRecord+t.hash, t)
 	})
 	if err != nil {
 		return nil, "", err
@@ -67,7 +62,7 @@ func (res *Resolver) recent() *aclSnapshot {
 
 // withIndexes returns the stored version of a token that was just written, if it is known yet.
 func (res *Resolver) withIndexes(t *Token) *Token {
-	if stored := res.known.Load().tokens[t.hash]; stored != nil && stored.index > t.index {
+	if stored := res.known.Load().tokens.get(t.hash); stored != nil && stored.index > t.index {
 		return stored
 	}
 	return t
@@ -95,7 +90,7 @@ func (res *Resolver) Tokens(ctx context.Context) ([]*Token, error) {
 		return nil, err
 	}
 	all := []*Token{b.anonymous()}
-	for hash, t := range b.tokens {
+	for hash, t := range b.tokens.all() {
 		if hash != anonymousHash {
 			all = append(all, t)
 		}
@@ -123,7 +118,7 @@ func (res *Resolver) Self(ctx context.Context, secret string) (*Token, error) {
 		b = known.aclSnapshot
 	}
 	hash := callerHash(secret)
-	switch t := b.tokens[hash]; {
+	switch t := b.tokens.get(hash); {
 	case !b.enabled:
 		return nil, errDisabled
 	case hash == anonymousHash:
@@ -148,11 +143,11 @@ func (res *Resolver) Token(ctx context.Context, accessor string) (*Token, error)
 // after the oldest token.
 func (b *aclSnapshot) anonymous() *Token {
 	t := Token{Accessor: AnonymousToken, Description: "Anonymous Token", hash: anonymousHash, index: 1, created: 1}
-	if stored := b.tokens[anonymousHash]; stored != nil {
+	if stored := b.tokens.get(anonymousHash); stored != nil {
 		t = *stored
 	}
 	if t.Created.IsZero() {
-		for _, other := range b.tokens {
+		for _, other := range b.tokens.all() {
 			if !other.Created.IsZero() && (t.Created.IsZero() || other.Created.Before(t.Created)) {
 				t.Created = other.Created.Add(time.Nanosecond)
 			}
@@ -168,13 +163,16 @@ func (b *aclSnapshot) token(accessor string) (*Token, error) {
 	if accessor == AnonymousToken {
 		return b.anonymous(), nil
 	}
+	for _, t := range b.byAccessor.under(indexKey(accessor, "")) {
+		return t, nil
+	}
+	if len(accessor) < minAccessorPrefix {
+		return nil, ErrNoToken
+	}
 	var found []*Token
-	for _, t := range b.tokens {
-		if t.Accessor == accessor {
-			return t, nil
-		}
-		if len(accessor) >= minAccessorPrefix && strings.HasPrefix(t.Accessor, accessor) {
-			found = append(found, t)
+	for _, t := range b.byAccessor.under(accessor) {
+		if found = append(found, t); len(found) > 1 {
+			break
 		}
 	}
 	switch {
@@ -186,10 +184,16 @@ func (b *aclSnapshot) token(accessor string) (*Token, error) {
 	return nil, ErrNoToken
 }
 
-// PoliciesByID returns the policies that still exist. The IDs must come from a token or role of this
+// PoliciesByID returns the policies that were not deleted. The IDs must come from a token or role of this
 // resolver.
-func (res *Resolver) PoliciesByID(ids []string) []*Policy {
-	return existing(res.known.Load().policies, ids)
+func (res *Resolver) PoliciesByID(ids []string) (found []*Policy) {
+	b := res.known.Load()
+	for _, id := range ids {
+		if p := b.policyByID(id); p != nil {
+			found = append(found, p)
+		}
+	}
+	return found
 }
 
 // EffectivePolicies returns the token's own policies, followed by those of its roles.
@@ -206,20 +210,20 @@ func (res *Resolver) CloneToken(ctx context.Context, accessor, description strin
 	}
 	var t *Token
 	secret := uuid.NewV4().String()
-	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+	err := res.edit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		from, err := b.token(accessor)
 		if err != nil {
-			return op, err
+			return nil, err
 		}
 		t, err = b.newToken(Token{
 			Accessor: uuid.NewV4().String(), Description: cmp.Or(description, from.Description), Identities: from.Identities, Expires: from.Expires, Local: from.Local,
-			Policies: liveLinks(b.policies, from.Policies),
-			Roles:    liveLinks(b.roles, from.Roles),
+			Policies: b.withoutDeleted(policyRecord, from.Policies),
+			Roles:    b.withoutDeleted(roleRecord, from.Roles),
 		}, secret)
 		if err != nil {
-			return op, err
+			return nil, err
 		}
-		return set(tokenRecord+t.hash, t)
+		return put(tokenRecord+t.hash, t)
 	})
 	if err != nil {
 		return nil, "", err
@@ -241,7 +245,7 @@ func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, is
 		return nil, "", err
 	}
 	var t *Token
-	err = res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, err error) {
+	err = res.edit(ctx, func(b *aclSnapshot) (_ []backend.TxnOp, err error) {
 		if isNew {
 			t, err = b.newToken(want, secret)
 			err = cmp.Or(b.checkUnused("SecretID", chosenSecret), b.checkUnused("AccessorID", chosenAccessor), err)
@@ -255,9 +259,9 @@ func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, is
 			t.Roles, err = b.roleIDs(want.Roles)
 		}
 		if err != nil {
-			return op, err
+			return nil, err
 		}
-		return set(tokenRecord+t.hash, t)
+		return put(tokenRecord+t.hash, t)
 	})
 	if err != nil {
 		return nil, "", err
@@ -274,12 +278,12 @@ func (t *Token) check() error {
 }
 
 // checkUnused returns an error if an ID that a caller has chosen is in use. Accessors are public, so no ID may be both an
-// accessor and a secret. A random ID needs no such search of all tokens.
+// accessor and a secret.
 func (b *aclSnapshot) checkUnused(field, id string) error {
 	if id == "" {
 		return nil
 	}
-	if _, err := b.token(id); err == nil || b.tokens[hashOf(id)] != nil {
+	if _, err := b.token(id); err == nil || b.tokens.get(hashOf(id)) != nil {
 		return invalidf("Invalid Token: %s is already in use", field)
 	}
 	return nil
@@ -289,8 +293,8 @@ func (b *aclSnapshot) checkUnused(field, id string) error {
 func (b *aclSnapshot) newToken(t Token, secret string) (*Token, error) {
 	t.Created, t.hash = time.Now().UTC(), hashOf(secret)
 	switch {
-	case len(b.tokens) >= MaxTokens:
-		return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d tokens, its limit; delete some", len(b.tokens))
+	case b.tokens.len() >= MaxTokens:
+		return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d tokens, its limit; delete some", b.tokens.len())
 	case t.Accessor == secret:
 		return nil, invalidf("Invalid Token: AccessorID and SecretID must differ")
 	case t.expired(t.Created):
@@ -342,14 +346,17 @@ func (b *aclSnapshot) policyIDs(holder string, names []string) (ids []string, _ 
 
 // DeleteToken deletes a token. Every agent rejects it within seconds.
 func (res *Resolver) DeleteToken(ctx context.Context, accessor string) error {
-	return res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+	return res.edit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		t, err := b.token(accessor)
 		if err != nil {
-			return op, err
+			return nil, err
 		}
 		if t.Accessor == AnonymousToken {
-			return op, invalidf("Delete operation not permitted on the anonymous token; remove its policies instead")
+			return nil, invalidf("Delete operation not permitted on the anonymous token; remove its policies instead")
 		}
-		return backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + t.hash}, nil
+		if t.Inherited {
+			return deleteAndMark(tokenRecord + t.hash), nil
+		}
+		return []backend.TxnOp{{Verb: backend.VerbDelete, Key: tokenRecord + t.hash}}, nil
 	})
 }

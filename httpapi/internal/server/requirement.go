@@ -177,6 +177,9 @@ func permissionError(r *acl.Rights, need acl.Level, what acl.Resource, name, sco
 	if r.Accessor == acl.AnonymousToken {
 		hint = "; the request has no token"
 	}
+	if r.Suspended != "" {
+		hint += "; the token has no permissions, because " + r.Suspended + ". Detach that, or delete it by its ID"
+	}
 	key := ""
 	if what == acl.Key {
 		key = wire.Clip(name, wire.MaxEchoedName)

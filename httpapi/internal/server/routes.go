@@ -160,7 +160,7 @@ func routeTable() []route {
 		// Snapshots. A whole snapshot contains the tokens.
 		{"GET /v1/snapshot?prefix", onTree(acl.Read, param("prefix")), logKey("export", param("prefix")).with("all"), streamLane, withStream((*Handler).takeSnapshot)},
 		{"GET /v1/snapshot", allOf(writeACL, onTree(acl.Read, allKeys)), logPath.with("all"), streamLane, withStream((*Handler).takeSnapshot)},
-		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath.with("abandon", "ignore-space", "keys-only", "replace", "tokens"), streamLane, withStream((*Handler).restoreSnapshot)},
+		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath.with("abandon", "ignore-space", "keys-only", "replace", "take-over", "tokens"), streamLane, withStream((*Handler).restoreSnapshot)},
 		{"PUT /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).reportSchedule)},
 		{"DELETE /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).forgetSchedule)},
 		{"GET /v1/snapshot/schedule/state", writeACL, unlogged, operatorLane, plain((*Handler).scheduleState)},

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
+)
+
+// An aclRestore is the part of a restore that concerns tokens, policies and roles. They travel with the keys: a standby
+// ring holds them, and keys that they have protected never open in a ring without ACLs.
+type aclRestore struct {
+	resolver *acl.Resolver // nil if the backend has no records
+	in       *upload
+	opts     acl.RestoreOptions
+	// held, if not nil, has the records of a standby ring that is promoted with a file that has none.
+	held map[string][]byte
+}
+
+var errWouldOpenKeys = backend.Errorf(backend.Invalid, "", "the keys come from a ring with ACLs, and this ring has none, so anyone could read them; nothing was changed. "+
+	"Add -tokens (?tokens over HTTP) to restore that ring's tokens too, or run chord-plugin token bootstrap first")
+
+// prepare returns an error if the restore would open protected keys. It must follow upload.check.
+func (a *aclRestore) prepare(ctx context.Context, timeout time.Duration) (err error) {
+	if a.resolver == nil || a.in.updatesStandby() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if a.in.info.Chain.From != "" && a.in.info.Records == 0 {
+		if a.held, err = a.resolver.Held(ctx); err != nil {
+			return err
+		}
+	}
+	protected := a.in.mayBeProtected() || slices.ContainsFunc(slices.Collect(maps.Keys(a.held)), acl.EnablesACLs)
+	if !protected || a.in.tokens {
+		return nil
+	}
+	if err = a.resolver.CheckEnabled(ctx); acl.IsDisabled(err) {
+		return errWouldOpenKeys
+	}
+	return err
+}
+
+// restore stores the records, once the upload has been read.
+func (a *aclRestore) restore(ctx context.Context) (done acl.Restored, err error) {
+	records := a.in.records
+	switch {
+	case a.resolver == nil:
+		return done, nil
+	case a.in.updatesStandby() && a.in.info.Chain.From != "" && len(records) == 0: // They have not changed.
+		return done, nil
+	case a.in.updatesStandby():
+		return done, a.resolver.Hold(ctx, records)
+	case a.held != nil:
+		records = a.held
+	}
+	if a.in.tokens {
+		if done, err = a.resolver.Restore(ctx, records, a.opts); err != nil {
+			return done, err
+		}
+	}
+	return done, a.resolver.Hold(ctx, nil)
+}

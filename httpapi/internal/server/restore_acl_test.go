@@ -1,0 +1,113 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+)
+
+// standbyRing accepts the updates of a standby ring, although it serves its keys meanwhile.
+type standbyRing struct{ *restorable }
+
+func (s standbyRing) RestoreWithRecords(ctx context.Context, opts ringadmin.RestoreOptions, keys entries, records func(context.Context) error) (n int, _ []string, err error) {
+	if opts.From == "" {
+		n, err = s.Restore(ctx, opts, keys)
+	} else {
+		err = keys(nil) // The updates of these tests have no keys.
+	}
+	if err == nil {
+		err = records(ctx)
+	}
+	return n, nil, err
+}
+
+func ringWithoutACLs(t *testing.T) *node {
+	return serve(t, func(c *Config) { c.Backend = standbyRing{&restorable{Recorder: apitest.NewRecorder(t, c.Backend)}} })
+}
+
+// chained returns a file for a standby ring, with the contents of a snapshot unless that is empty.
+func chained(t *testing.T, snapshot string, chain snapfile.Chain) string {
+	var records, keys []*jsonl.Entry
+	if snapshot != "" {
+		_, err := snapfile.Read(strings.NewReader(snapshot), nil, func(e *jsonl.Entry) error {
+			if e.Record {
+				records = append(records, e)
+			} else {
+				keys = append(keys, e)
+			}
+			return nil
+		})
+		require.NoError(t, err)
+	}
+	var file bytes.Buffer
+	require.NoError(t, snapfile.WriteEntries(&file, &snapfile.Info{Agent: "test", Chain: chain}, records, func(take func(*jsonl.Entry) error) error {
+		for _, e := range keys {
+			if err := take(e); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	return file.String()
+}
+
+func TestRestoreOpensNoProtectedKey(t *testing.T) {
+	t.Parallel()
+	snapshot, token := savedRing(t)
+	n := ringWithoutACLs(t)
+	require.Equal(t, 200, n.Send("PUT", "/v1/kv/mine", "v").Status)
+	for _, query := range []string{"?replace", "?keys-only", "?replace&tokens=false"} {
+		got := n.Send("PUT", "/v1/snapshot"+query, snapshot)
+		require.Equal(t, 400, got.Status, query)
+		require.Contains(t, got.Body, "Add -tokens")
+		require.Equal(t, `["mine"]`, strings.TrimSpace(n.Send("GET", "/v1/kv/?keys", "").Body))
+	}
+	open := n.Send("GET", "/v1/snapshot", "").Body
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace", open).Status, "these keys were never protected")
+
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&tokens", snapshot).Status)
+	require.Equal(t, 403, n.Send("GET", "/v1/kv/app/password", "").Status)
+	require.Equal(t, 200, n.Send("GET", "/v1/kv/app/password", "", wire.HeaderToken, token).Status)
+}
+
+func TestStandbyHoldsTheOtherRingsTokens(t *testing.T) {
+	t.Parallel()
+	snapshot, token := savedRing(t)
+	earlier, revoked := savedRing(t)
+	n := ringWithoutACLs(t)
+	for _, update := range []string{
+		chained(t, earlier, snapfile.Chain{Hold: "1"}), chained(t, snapshot, snapfile.Chain{Hold: "2"}), chained(t, "", snapfile.Chain{From: "2", Hold: "3"}),
+	} {
+		got := n.Send("PUT", "/v1/snapshot?replace&keys-only", update)
+		require.Equal(t, 200, got.Status, "the follower needs no token: %s", got.Body)
+	}
+	promotion := chained(t, "", snapfile.Chain{From: "3"})
+	require.Contains(t, n.Send("PUT", "/v1/snapshot?keys-only", promotion).Body, "Add -tokens")
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?take-over", promotion).Status)
+	for secret, want := range map[string]int{"": 403, revoked: 403, token: 200} {
+		require.Equal(t, want, n.Send("GET", "/v1/kv/app/password", "", wire.HeaderToken, secret).Status)
+	}
+	held, err := n.handler.resolver.Held(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, held)
+}
+
+func TestTakeOverSparesOnlyItsCaller(t *testing.T) {
+	t.Parallel()
+	snapshot, token := savedRing(t)
+	n, root, _ := restorableRing(t)
+	own := n.TokenFor(root, "own", `key_prefix "" { policy = "read" }`)
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?take-over", snapshot, wire.HeaderToken, root).Status)
+	for secret, want := range map[string]int{root: 200, token: 200, own: 403} {
+		require.Equal(t, want, n.Send("GET", "/v1/kv/app/password", "", wire.HeaderToken, secret).Status)
+	}
+}
