@@ -84,6 +84,6 @@ func useCLI(t *testing.T, cli string) {
 	s.as(app.SecretID).ok("kv get app/k")
 
 	s = start()
-	s.ok("snapshot restore ring.snap")
-	require.Equal(t, "hello", s.exits(0, "kv get app/k"), "without -tokens, ACLs stay disabled")
+	s.ok("snapshot restore -tokens ring.snap")
+	require.Equal(t, "hello", s.as(app.SecretID).exits(0, "kv get app/k"))
 }

@@ -21,9 +21,11 @@ func newSnapshotRestore(s *streams) *command {
 until the restore is complete. Afterward all locks are free, and every key has a new
 index. Restoring into a ring that holds keys requires -replace, which deletes them.
 The command first saves them to a file in the current directory, and keeps that file if
-the restore fails, or if you use -at. Tokens, policies and roles are restored only with
--tokens. Saved policies and roles then replace the current ones, and the command warns
-about each permission that a token gains.
+the restore fails, or if you use -at.
+
+-tokens adds the saved tokens, and saved policies and roles replace the current ones.
+The command warns about each permission that a token gains. A ring without ACLs takes
+the keys of a ring with ACLs only together with its tokens.
 
 The whole snapshot is verified before anything is changed. FILE may be
 s3://BUCKET/PATH, or - for standard input. Either is buffered in an encrypted file in
@@ -33,12 +35,13 @@ the temporary directory or, without one, in the data directory or in memory.
 
 If those files are another ring's, say what becomes of that ring. -take-over leaves a
 mark beside them. While the mark exists, that ring admits no writer and saves nothing.
-With -drill, it stays in service.
+Its tokens, policies and roles replace this ring's, except that yours and the agent's
+initial_management_token stay. With -drill, that ring stays in service.
 
 With -standby, the ring stays closed, and the next restore with -at writes only what has
 changed. Add -every to keep following. To promote such a standby, restore -at latest
--take-over -tokens. If the other ring's files are out of reach, -at standby without a
-FILE opens it at the point that it holds.
+-take-over. If the other ring's files are out of reach, -at standby without a FILE
+opens it at the point that it holds.
 
 A failed restore into an empty ring is rolled back. Otherwise, run the command
 again, or run it with -abandon and no FILE, which deletes the partially restored
@@ -216,7 +219,7 @@ func (r *restoreCommand) printRestored(done *httpapi.Restored, info *snapfile.In
 	for _, warning := range done.Warnings() {
 		fmt.Fprintln(r.stderr, "warning:", warning)
 	}
-	left := leftOutOf(info, r.request.Tokens)
+	left := leftOutOf(info, r.request.Tokens || r.request.TakeOver || r.standby)
 	if r.json {
 		result := map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left, "missed_members": missed, "warnings": done.Warnings()}
 		if r.input.at != "" {

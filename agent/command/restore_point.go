@@ -79,9 +79,6 @@ func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Ti
 			return err
 		}
 	}
-	if held != nil {
-		fmt.Fprint(r.stderr, ownTokensReminder)
-	}
 	err = r.send(ctx, catalog, point, held, t)
 	if err == nil && held != nil && r.drill {
 		fmt.Fprint(r.stderr, endOfDrillNotice)

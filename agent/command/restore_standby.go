@@ -47,7 +47,7 @@ func (r *restoreCommand) checkStandbyFlags() error {
 	case r.standby && (r.input.at == "" || r.input.at == atOwnPoint):
 		return usagef("-standby requires -at latest, or a time")
 	case r.standby && r.request.Tokens:
-		return usagef("a standby would keep tokens that are revoked later; pass -tokens when you promote it")
+		return usagef("a standby holds the other ring's tokens anyway, and they take effect when you promote it; leave out -tokens")
 	case r.every == 0:
 		return nil
 	case !r.standby:
@@ -127,10 +127,6 @@ func (r *restoreCommand) checkOtherRing(ctx context.Context, c *points.Catalog) 
 	return fmt.Errorf("the ring %s cannot be its own standby; nothing was changed. Run the command at the other ring", c.Ring)
 }
 
-const ownTokensReminder = `This ring keeps its own ACL tokens, even those that you have revoked at the other ring. With -tokens,
-the command names each one that differs there. Delete or update those before you send clients here.
-`
-
 // withOwnPoint adds to an error about the target that a standby can do without it.
 func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 	if held == nil || held.Point == "" {
@@ -144,8 +140,8 @@ func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 
 // openStandby opens a standby at the point that it holds.
 func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
-	if len(args) > 0 || r.request.Tokens || r.request.Replace || r.input.ring+r.input.identityFile != "" {
-		return usagef("-at standby reads no files, so it takes no FILE, -identity, -replace, -ring or -tokens")
+	if len(args) > 0 || r.request.Replace || r.input.ring+r.input.identityFile != "" {
+		return usagef("-at standby reads no files, so it takes no FILE, -identity, -replace or -ring")
 	}
 	held, err := r.inspectRing(ctx)
 	switch {
@@ -156,13 +152,11 @@ func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
 	case held.Point == "":
 		return errors.New("the standby holds no complete point, because an update has not finished; nothing was changed. Restore from the other ring's files")
 	}
-	fmt.Fprintf(r.stderr, "point: %s, %v ago, without the other ring's tokens, policies and roles\n",
-		points.FormatTime(held.Time), time.Since(held.Time).Round(time.Second))
+	fmt.Fprintf(r.stderr, "point: %s, %v ago\n", points.FormatTime(held.Time), time.Since(held.Time).Round(time.Second))
 	t, err := r.planTakeover(ctx, held.Of, "", held.Time)
 	if err != nil {
 		return err
 	}
-	fmt.Fprint(r.stderr, ownTokensReminder)
 	info := &snapfile.Info{Agent: "standby", Time: held.Time, Chain: snapfile.Chain{From: held.Point}}
 	var noChanges bytes.Buffer
 	if err := snapfile.WriteEntries(&noChanges, info, nil, func(func(*jsonl.Entry) error) error { return nil }); err != nil {

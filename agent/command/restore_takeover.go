@@ -61,9 +61,10 @@ type takeover struct {
 }
 
 // planTakeover requires a statement of intent if the data is that of another ring, which has last saved at the given time.
-// It returns nil unless that ring is to be replaced.
+// It returns nil unless that ring is to be marked as replaced. It also decides whether that ring's tokens replace this one's.
 func (r *restoreCommand) planTakeover(ctx context.Context, ring, location string, lastSaved time.Time) (*takeover, error) {
 	own, err := r.ownLabel(ctx)
+	r.request.TakeOver = r.takeOver && ring != own // The ring's own earlier tokens include those that it has revoked.
 	switch {
 	case err != nil:
 		return nil, err

@@ -43,7 +43,7 @@ func TestGuideStandby(t *testing.T) {
 	w.awaitSuccess(t, "chord-plugin status -check")
 
 	m.mustRoot(t, "", "systemctl stop prod")
-	m.must(t, "sudo chord-plugin snapshot restore -at latest -take-over -tokens -yes -identity backup.key /srv/prod/backups")
+	m.must(t, "sudo chord-plugin snapshot restore -at latest -take-over -yes -identity backup.key /srv/prod/backups")
 	require.Contains(t, w.must(t, "chord-plugin kv get app/key"), "followed")
 
 	m.mustRoot(t, "", "systemctl stop chord-plugin")

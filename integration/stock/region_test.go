@@ -51,7 +51,7 @@ func TestLossOfARegion(t *testing.T) {
 	writer.Wait()
 
 	began := time.Now()
-	west.command("snapshot", "restore", "-at", "latest", "-take-over", "-tokens", "-yes", target)
+	west.command("snapshot", "restore", "-at", "latest", "-take-over", "-yes", target)
 	promotion := time.Since(began)
 	next := west.newFleet(west.members()[:1], "")
 	next.takeOver(old)

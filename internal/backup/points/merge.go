@@ -23,7 +23,7 @@ type Merger struct {
 	Scratch    Scratch
 	// Select, if not nil, selects the keys.
 	Select func(key string) bool
-	// Hold is as in snapfile.Chain. With it the result has no records, because restoring them never revokes a token.
+	// Hold is as in snapfile.Chain.
 	Hold string
 	// NeedsRecords makes a promotion fail if the records cannot be read.
 	NeedsRecords bool
@@ -220,9 +220,6 @@ func (x *merge) write(p *Point, as snapfile.Chain) (*Merged, error) {
 	info := snapfile.Info{RingID: x.last.RingID, RingName: x.last.RingName, Time: p.At, Chain: as}
 	info.Agent = cmp.Or(x.last.Agent, "unknown") // A promotion may have read no file.
 	info.Fleeting = x.last.Fleeting
-	if as.Hold != "" {
-		x.records = nil
-	}
 	pass := 0
 	each := func(take func(*jsonl.Entry) error) error {
 		pass++

@@ -98,13 +98,14 @@ func (c *Catalog) Settled(latest *Point) *Point {
 	return latest.previous
 }
 
-// readChanges reads the increments from the point held to p. For a promotion, it also reads the records of p.
+// readChanges reads the increments from the point held to p. It also reads the records of p. A standby can do without
+// those, unless version 0.7.0 has written it, because it holds them unless the increments change them.
 func (x *merge) readChanges(p *Point) error {
-	if err := x.read(x.catalog.routeFromHeld(p)); err != nil || x.Hold != "" || x.records != nil {
+	if err := x.read(x.catalog.routeFromHeld(p)); err != nil || x.records != nil {
 		return err
 	}
 	err := x.readRecords(p)
-	if err != nil && x.NeedsRecords {
+	if err != nil && x.NeedsRecords && x.Hold == "" {
 		// Not wrapped, because no other route would have those records.
 		return fmt.Errorf("read the tokens, policies and roles: %v. The keys can be restored without -tokens", err)
 	}
