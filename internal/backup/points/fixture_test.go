@@ -353,7 +353,7 @@ func (s *site) follow(r *replica) {
 	require.NoError(s.t, err)
 	if p := c.Settled(latest); p != nil {
 		require.NoError(s.t, r.moveTo(s.t, c, p, "standby"))
-		require.NotContains(s.t, r.keys, tokenKey)
+		require.Equal(s.t, s.stateAt(p.At)[tokenKey], r.keys[tokenKey], "a standby holds the records of its point")
 	}
 }
 
