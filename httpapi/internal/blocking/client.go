@@ -38,6 +38,9 @@ func (c *Client) HasSeen(s State) bool {
 	if !c.fits(s) {
 		return c.hasSeenByStamp(s)
 	}
+	if c.mayPassStamp(s) {
+		c.doubtState(s)
+	}
 	if s.hasStamps() {
 		c.has, c.known = s, true
 	}

@@ -55,7 +55,7 @@ type Name struct {
 // Prefixes issues the indexes of listings. The zero value is ready to use.
 type Prefixes struct {
 	latest Indexes
-	// stamped holds the first read of each state that a client has named by a modify index.
+	// stamped holds the first read of each state that a client only seemed to have.
 	stamped Indexes
 
 	mu            sync.Mutex

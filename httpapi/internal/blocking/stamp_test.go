@@ -45,3 +45,31 @@ func TestClientThatPassesItsNewestEntryRests(t *testing.T) {
 		require.Zero(t, query())
 	})
 }
+
+func TestModifyIndexThatEndsInTheHashProvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stamp, wait = 1 << 47, time.Minute
+		w := newWorld(2)
+		w.put("p/k", stamp)
+		now := w.list()
+		now.Read = time.Now()
+		query := func(index uint64) time.Duration {
+			began := time.Now()
+			waiting, cancel := context.WithTimeout(t.Context(), wait)
+			defer cancel()
+			client := w.agents[0].Client(skipped, index)
+			client.OnDoubt(cancel)
+			require.True(t, client.HasSeen(now))
+			<-waiting.Done()
+			require.Equal(t, index, client.SameIndex())
+			return time.Since(began)
+		}
+		require.Equal(t, wait, query(w.agents[1].Issue(skipped, now, 0)), "another agent has issued it")
+		require.Equal(t, wait, query(w.agents[0].Issue(skipped, now, heldBack(stamp)+maxRaise)), "this agent has issued it")
+
+		now.Read = time.Now()
+		earlierModifyIndex := now.roundUp(stamp-second, prefixBits)
+		require.Equal(t, settleTime, query(earlierModifyIndex), "it ends in the hash by chance")
+		require.Equal(t, wait, query(earlierModifyIndex))
+	})
+}
