@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // This file derives from the key rules which parts of the key space a caller may read, so that a listing
@@ -44,6 +46,18 @@ func (r *Rights) ReadableRoots(prefix string) []Root {
 		}
 	}
 	return roots
+}
+
+// MixedFolders returns the folders of a listing that may hold both readable and denied keys. In any other folder, a key is
+// readable if the folder's own name is.
+func (r *Rights) MixedFolders(q backend.ListQuery) map[string]bool {
+	mixed := map[string]bool{}
+	for at := range r.rulesUnder(Key, q.Prefix) {
+		if folder, folded := q.Fold(at.Name); folded && (r.levelAt(Key, at) >= Read) != (r.prefixLevel(Key, folder) >= Read) {
+			mixed[folder] = true
+		}
+	}
+	return mixed
 }
 
 // KeyScope returns a digest of the rules that decide which keys under prefix are readable. Callers with the

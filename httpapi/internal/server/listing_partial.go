@@ -8,7 +8,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
-	"github.com/chord-plugin/chord-plugin/internal/base/keyorder"
 )
 
 // listReadable lists the keys that the caller may read.
@@ -75,6 +74,7 @@ func (v partialView) walk(ctx context.Context, q backend.ListQuery, take func(*b
 	if q.Limit > 0 {
 		q.Limit++ // One more item shows whether the listing continues.
 	}
+	folders := folderFilter{view: v, q: q}
 	for v.skipDenied(&q) {
 		page, err := listBounded(ctx, v.from, q, v.limits, v.bytes)
 		if err != nil {
@@ -82,7 +82,7 @@ func (v partialView) walk(ctx context.Context, q backend.ListQuery, take func(*b
 		}
 		for i := range page.Items {
 			it := &page.Items[i]
-			visible, err := v.visible(ctx, it)
+			visible, err := folders.visible(ctx, it)
 			if err != nil || visible && !take(it) {
 				return err
 			}
@@ -174,33 +174,10 @@ func (v partialView) skipDenied(q *backend.ListQuery) bool {
 		return false
 	}
 	// After is exclusive and is compared with folded names.
-	name, _ := q.Fold(next)
-	if last := len(name) - 1; name != q.Prefix && name[last] != 0 && last < v.limits.MaxKeySize {
-		q.After = max(q.After, keyorder.JustBefore(name))
+	if name, _ := q.Fold(next); name != q.Prefix {
+		q.After = max(q.After, v.justBefore(name))
 	}
 	return true
-}
-
-// visible reports whether an item is a readable key, or a folder that holds one.
-func (v partialView) visible(ctx context.Context, it *backend.ListItem) (bool, error) {
-	switch {
-	case !it.Folded:
-		return v.rights.May(acl.Read, acl.Key, it.Name), nil
-	case v.rights.MayAll(acl.Read, acl.Key, it.Name):
-		return true, nil
-	case !v.rights.MaySome(it.Name):
-		return false, nil
-	}
-	// A separator can cut a character in two, but a prefix must be valid UTF-8.
-	q, found := backend.ListQuery{Prefix: wholeRunes(it.Name), Limit: 1}, false
-	if q.Prefix != it.Name {
-		q.After = it.Name
-	}
-	err := v.walk(ctx, q, func(key *backend.ListItem) bool {
-		found = strings.HasPrefix(key.Name, it.Name)
-		return false
-	})
-	return found, err
 }
 
 // listBounded lists the beginning of q: at least one item, and otherwise at most the given number of bytes
