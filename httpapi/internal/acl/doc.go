@@ -10,7 +10,4 @@
 // A [Resolver] polls the ring for changes every second, or every two seconds while it is idle, and
 // authorizes requests from memory. While the ring is unavailable, it falls back to the copies that the
 // agent can read.
-//
-// That fallback (fallback.go) has one gap. An agent without a recovery token whose copy predates the first token takes
-// ACLs for disabled, until it reaches a member that knows of that token.
 package acl

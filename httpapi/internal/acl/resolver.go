@@ -188,6 +188,10 @@ func elapsed(a, b time.Time) time.Duration {
 	return max(b.Sub(a), b.Round(0).Sub(a.Round(0)))
 }
 
+// HasHeardQuorum reports whether a quorum has told the resolver if the ring has tokens. Until then, a result of Unrestricted
+// rests on a copy that may predate the first token.
+func (res *Resolver) HasHeardQuorum() bool { return res.known.Load() != nil }
+
 // Enabled reports whether the ring is known to have tokens. False can also mean that this is not known yet,
 // so only Resolve may be used to authorize a request.
 func (res *Resolver) Enabled() bool {

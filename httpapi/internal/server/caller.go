@@ -166,12 +166,23 @@ func (c *caller) resolve(ctx context.Context) (*acl.Rights, error) {
 	if c.h.cfg.Guarded && !c.local && c.secret != "" && !c.hasRecoveryToken() && !c.h.resolver.Enabled() {
 		c.h.resolver.CatchUp(ctx) // The caller is about to be denied, but may have the ring's first token.
 	}
+	heard := c.h.resolver.HasHeardQuorum()
 	r, err := c.h.resolver.Resolve(ctx, c.secret)
+	if r == acl.Unrestricted && !heard && c.endpoint.lane.reachesKeys() {
+		if !c.h.resolver.HasHeardQuorum() {
+			return nil, errACLsUnknown
+		}
+		r, err = c.h.resolver.Resolve(ctx, c.secret) // The first result may be from before the quorum's answer.
+	}
 	if err == acl.ErrUnknownToken && c.defaulted {
 		err = errUnknownDefaultToken
 	}
 	return r, err
 }
+
+// errACLsUnknown spares the routes with which an operator examines and repairs the ring.
+var errACLsUnknown = backend.Errorf(backend.NoQuorum, "", "this agent has reached no quorum since it started, so it cannot tell whether ACLs protect the keys; "+
+	"bring members back, or pass -data-dir on its machine")
 
 var errUnknownDefaultToken = backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": the request has no token, and this agent's default_token does not exist, was deleted or has expired")
 

@@ -58,6 +58,11 @@ const (
 	pageLane
 )
 
+// reachesKeys reports whether a lane has routes that read or write keys.
+func (l lane) reachesKeys() bool {
+	return l == dataLane || l == txReadLane || l == keyQueryLane || l == watchLane || l == changesLane || l == streamLane
+}
+
 // Kinds lists the results of caller.kind; httpapi.Kinds explains them.
 var Kinds = []string{"read", "write", "wait", "other"}
 
