@@ -42,6 +42,8 @@ type restoredRing struct {
 	restores atomic.Int32
 	// savedFiles is the number of files with earlier keys at the last restore.
 	savedFiles atomic.Int32
+	// replacesACLs is set once a restore has asked for that.
+	replacesACLs atomic.Bool
 }
 
 type restoredAdmin struct {
@@ -112,6 +114,9 @@ func (r *restoredRing) run(ctx context.Context, t *testing.T, args string) (int,
 	r.Store = memory.New(backend.DefaultLimits())
 	handler := httpapi.New(httpapi.Config{Backend: r, Admin: &restoredAdmin{ring: r}})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Query().Has("take-over") {
+			r.replacesACLs.Store(true)
+		}
 		if req.Method != http.MethodGet || req.URL.Path != "/v1/snapshot" || r.snapshotErr != nil {
 			handler.ServeHTTP(w, req)
 			return
@@ -184,6 +189,7 @@ func TestOpeningAnotherRingsFilesNeedsAnIntent(t *testing.T) {
 				code, out := ring.restore(t.Context(), t, flags+" -at latest target")
 				require.EqualValues(t, want.restores, ring.restores.Load(), out)
 				require.Len(t, marksInTarget(t), want.marks, out)
+				require.Equal(t, want.marks > 0, ring.replacesACLs.Load(), out)
 				if want.restores > 0 {
 					require.Zero(t, code, out)
 					return
@@ -198,8 +204,10 @@ func TestOpeningAnotherRingsFilesNeedsAnIntent(t *testing.T) {
 
 func TestRingNeverMarksItself(t *testing.T) {
 	for _, flags := range []string{"", "-take-over"} {
-		code, out := (&restoredRing{status: ringadmin.Status{RingID: otherRing}}).restore(t.Context(), t, flags+" -at latest target")
+		ring := &restoredRing{status: ringadmin.Status{RingID: otherRing}}
+		code, out := ring.restore(t.Context(), t, flags+" -at latest target")
 		require.Zero(t, code, out)
+		require.False(t, ring.replacesACLs.Load(), "that would revive the tokens that it has revoked")
 		require.Empty(t, marksInTarget(t))
 	}
 }

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -9,7 +10,9 @@ import (
 )
 
 // Restored tokens work again, both in a ring without tokens and in one that has others.
-func TestRestore(t *testing.T) {
+func TestRestore(t *testing.T) { synctest.Test(t, testRestore) }
+
+func testRestore(t *testing.T) {
 	ctx, old := t.Context(), newRing(t)
 	was := newResolver(t, old, "")
 	_, first, err := was.Bootstrap(ctx)
