@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
@@ -160,13 +159,6 @@ func (a *clientFlags) watchKeys(ctx context.Context, agent *httpapi.Client, tota
 	}
 }
 
-// missedWarning is formatted with the names of the members that a restore could not clear.
-const missedWarning = `warning: down during the restore: %s
-A write from before the restore that was never acknowledged may have reached only such a
-member. It can still appear, under a key that the snapshot lacks. To rule that out, start
-the member with an empty data directory (see "Replace a member's data" in docs/recovery.md).
-`
-
 // restore sends a verified snapshot, which is nil for -abandon, and prints the result. t is nil unless the ring
 // replaces another.
 func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *snapfile.Info, t *takeover) error {
@@ -213,9 +205,6 @@ func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *
 
 func (r *restoreCommand) printRestored(done *httpapi.Restored, info *snapfile.Info) error {
 	missed := append([]string{}, done.MissedMembers()...) // never null in JSON
-	if len(missed) > 0 {
-		fmt.Fprintf(r.stderr, missedWarning, strings.Join(missed, ", "))
-	}
 	for _, warning := range done.Warnings() {
 		fmt.Fprintln(r.stderr, "warning:", warning)
 	}
