@@ -1,10 +1,13 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -67,6 +70,7 @@ fence with every write.`
 		if err != nil {
 			return usagef("cannot run %q: %w", args[1], err)
 		}
+		opts.Name = cmp.Or(opts.Name, holderName(program))
 		return a.withClient(func(agent *httpapi.Client) error {
 			l, err := withTimeout(ctx, a, func(ctx context.Context) (backend.Lock, error) {
 				if len(c.given("value")) == 0 {
@@ -95,6 +99,13 @@ fence with every write.`
 		})
 	}
 	return c
+}
+
+// holderName names the session under which a program runs. It leaves out the arguments, which may be secret.
+func holderName(program string) string {
+	host, _ := os.Hostname() // The name is of use without it too.
+	name := fmt.Sprintf("%s (lock, PID %d on %s)", filepath.Base(program), os.Getpid(), host)
+	return strings.ToValidUTF8(name[:min(len(name), backend.MaxSessionName)], "")
 }
 
 // initLockKey marks key as a lock by acquiring and releasing it in one transaction, unless it has been a
