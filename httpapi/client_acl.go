@@ -3,8 +3,10 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -176,6 +178,15 @@ func (c *Client) PutPolicy(ctx context.Context, p Policy) (*Policy, error) {
 	}
 	var made Policy
 	return &made, c.exchangeJSON(ctx, aclCall(http.MethodPut, path, p.ID), p, &made)
+}
+
+// ReplacePolicy replaces the policy with p's ID if that is still at p.ModifyIndex, and otherwise fails with Conflict.
+func (c *Client) ReplacePolicy(ctx context.Context, p Policy) (*Policy, error) {
+	spec := aclCall(http.MethodPut, "policy/", p.ID)
+	spec.query = url.Values{}
+	wire.SetCondition(spec.query, backend.IfIndex(p.ModifyIndex))
+	var made Policy
+	return &made, c.exchangeJSON(ctx, spec, p, &made)
 }
 
 // Policy returns the policy with the given name or ID, from /v1/acl/policy/name/NAME.

@@ -51,6 +51,11 @@ func (b *aclSnapshot) policyByID(id string) *Policy {
 
 // PutPolicy creates a policy or, if want has an ID, replaces that policy.
 func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error) {
+	return res.PutPolicyIf(ctx, want, backend.Condition{})
+}
+
+// PutPolicyIf is PutPolicy with a condition on the policy's modify index.
+func (res *Resolver) PutPolicyIf(ctx context.Context, want Policy, condition backend.Condition) (*Policy, error) {
 	if err := want.check(); err != nil {
 		return nil, err
 	}
@@ -58,7 +63,10 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 	err := res.edit(ctx, func(b *aclSnapshot) (_ []backend.TxnOp, err error) {
 		p = want
 		before := b.policyByID(p.ID)
+		index, conditional := condition.Index()
 		switch {
+		case conditional && (before == nil && index != 0 || before != nil && before.index != index):
+			return nil, backend.Errorf(backend.Conflict, "", "the policy has been modified or deleted since index %d; read it again", index)
 		case p.ID != "" && before == nil:
 			return nil, ErrNoPolicy
 		case before != nil && isBuiltIn(before.ID):

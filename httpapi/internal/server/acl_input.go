@@ -34,11 +34,12 @@ func checkACLParameters(r *http.Request) error {
 		filters = listFilters[r.URL.Path]
 	}
 	readsToken := wire.IsRead(r.Method) && strings.HasPrefix(r.URL.Path, "/v1/acl/token/")
+	replacesPolicy := r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/v1/acl/policy/")
 	for _, name := range slices.Sorted(maps.Keys(q.Values)) {
 		switch {
 		case len(q.Values[name]) > 1:
 			return wire.Invalidf("Invalid query parameter: %.40q is given more than once", name)
-		case slices.Contains(commonParameters, name), name == "expanded" && readsToken:
+		case slices.Contains(commonParameters, name), name == "expanded" && readsToken, name == "cas" && replacesPolicy:
 		case name == "index" && q.Index == 0:
 		case name == "index":
 			return wire.Invalidf(`Invalid query parameter: "index" - tokens, policies and roles do not support blocking queries; poll instead`)
