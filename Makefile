@@ -212,7 +212,7 @@ bin/guide/machine.tar: integration/guide/testdata/image | need-mmdebstrap
 	mkdir -p $(@D) && $< machine $(@D)
 
 ui-test: need-chromium ## Test the web UI in Chromium, with screenshots in bin/ui
-	$(call test,integration/ui) -count 1 -timeout 5m -v ./...
+	$(call test,integration/ui) -count 1 -timeout 10m -v ./...
 
 need-%:
 	@.ci/install $*

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +37,8 @@ type browser struct {
 
 	mu       sync.Mutex
 	failures []string
+	// outage is set once requests are expected to fail.
+	outage atomic.Bool
 }
 
 // openBrowser opens a window on an agent's web UI. The test fails if the Content Security Policy blocks
@@ -45,6 +48,7 @@ func openBrowser(t *testing.T, addr string) *browser {
 	fonts, err := filepath.Abs("testdata/fonts.conf")
 	require.NoError(t, err)
 	options := []chromedp.ExecAllocatorOption{chromedp.WindowSize(1280, 800), chromedp.StartTimeout(limit), chromedp.Env("FONTCONFIG_FILE=" + fonts)}
+	options = append(options, chromedp.Flag("disable-back-forward-cache", true))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox)
 	}
@@ -68,7 +72,9 @@ func (b *browser) onEvent(event any) {
 		failure = "a script opened a dialog: " + e.Message
 	case *log.EventEntryAdded:
 		// The tests check status codes themselves, and verbose entries are only advice.
-		if e.Entry.Level != log.EntryLevelVerbose && !strings.Contains(e.Entry.Text, "the server responded with a status of 4") {
+		expected := strings.Contains(e.Entry.Text, "the server responded with a status of 4") ||
+			b.outage.Load() && strings.HasPrefix(e.Entry.Text, "Failed to load resource")
+		if e.Entry.Level != log.EntryLevelVerbose && !expected {
 			failure = fmt.Sprintf("%s: %s", e.Entry.URL, e.Entry.Text)
 		}
 	}
@@ -107,6 +113,22 @@ func (b *browser) press(status int64, text string) {
 	b.t.Helper()
 	what := fmt.Sprintf(`//main//*[self::a or self::button][normalize-space()="%[1]s"] | //nav//a[normalize-space()="%[1]s"] | //header//button[normalize-space()="%[1]s"]`, text)
 	b.navigate(status, chromedp.Click(chromedp.Search(what)))
+}
+
+// click clicks a button that loads no other page.
+func (b *browser) click(text string) {
+	b.t.Helper()
+	b.do(chromedp.Click(chromedp.Search(fmt.Sprintf(`//button[normalize-space()="%s"]`, text))))
+}
+
+// onPhone runs look at the width of a phone, checks that the page fits, and saves a screenshot.
+func (b *browser) onPhone(name string, look func()) {
+	b.t.Helper()
+	b.do(chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile))
+	look()
+	require.LessOrEqual(b.t, eval[int](b, "document.documentElement.scrollWidth"), 390, "%s is too wide", name)
+	b.screenshot(name + "-phone")
+	b.do(chromedp.EmulateViewport(1280, 800))
 }
 
 // fill replaces the content of a field.

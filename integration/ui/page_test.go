@@ -56,8 +56,10 @@ func TestPage(t *testing.T) {
 		name string
 		do   func(t *testing.T, r *ring, b *browser)
 	}{
-		{"write and find a key", writeAndFind}, {"conflict", conflict}, {"invalid JSON", invalidJSON}, {"hostile text", hostileText}, {"delete", deleteFolder}, {"sessions", sessions},
+		{"write and find a key", writeAndFind}, {"conflict", conflict}, {"back in the editor", backInTheEditor}, {"upload", uploadThroughAConflict},
+		{"invalid JSON", invalidJSON}, {"hostile text", hostileText}, {"delete", deleteFolder}, {"sessions", sessions},
 		{"now", now}, {"members", members}, {"without scripts", withoutScripts}, {"themes", themes}, {"phone", phone}, {"a member fails", memberFails}, {"a member joins", memberJoins}, {"log in", logIn}, {"tokens and policies", access},
+		{"revoked while typing", revokedWhileTyping},
 	} {
 		require.True(t, t.Run(one.name, func(t *testing.T) {
 			b.t = t
@@ -245,20 +247,29 @@ func themes(t *testing.T, _ *ring, b *browser) {
 		}
 	}
 	b.emulate("light", true)
-	b.press(200, "Dark")
+	b.click("Dark")
 	require.Equal(t, dark, paper(), "the user's choice overrides the system's")
-	b.press(200, "Light")
+	b.click("Light")
 	require.Equal(t, light, paper())
 }
 
 func phone(t *testing.T, _ *ring, b *browser) {
-	b.do(chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile))
 	for name, path := range views {
-		b.open(path)
-		require.LessOrEqual(t, eval[int](b, "document.documentElement.scrollWidth"), 390, "%s is too wide", name)
-		b.screenshot(name + "-phone")
+		b.onPhone(name, func() { b.open(path) })
 	}
-	b.do(chromedp.EmulateViewport(1280, 800))
+	onScreen := func(selector string) {
+		require.Less(t, eval[float64](b, `document.querySelector("`+selector+`").getBoundingClientRect().bottom`), 844.0, selector)
+	}
+	b.onPhone("owners", func() {
+		b.open(views["keys"])
+		b.press(200, "Show owners")
+		onScreen(".owners")
+	})
+	b.onPhone("delete-folder", func() {
+		b.open("/ui/keys?under=busy/")
+		b.press(200, "Delete folder…")
+		onScreen("input[name=confirm]")
+	})
 }
 
 // memberFails checks that the UI shows a member failing and returning.
@@ -279,6 +290,7 @@ func memberFails(t *testing.T, r *ring, b *browser) {
 	b.press(200, "Activity")
 	b.waitText("quito failed.", "quito rejoined.")
 	b.screenshot("now-events")
+	b.onPhone("now-events", func() {})
 }
 
 // memberJoins checks that the UI shows the progress of a ring change.

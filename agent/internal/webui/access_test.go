@@ -226,3 +226,63 @@ func TestAccessNeedsPermission(t *testing.T) {
 		}
 	}
 }
+
+// logInWith logs in with a new token that has the given rules.
+func (b *browser) logInWith(admin *httpapi.Token, name, rules string) string {
+	api := b.api(admin.SecretID)
+	_, err := api.PutPolicy(b.t.Context(), httpapi.Policy{Name: name, Rules: rules})
+	require.NoError(b.t, err)
+	user, err := api.CreateToken(b.t.Context(), httpapi.TokenRequest{Policies: []string{name}})
+	require.NoError(b.t, err)
+	return b.post("/ui/login", 200, "token", user.SecretID, "back", "./")
+}
+
+func TestHiddenDataIsNotReportedAsAbsent(t *testing.T) {
+	b, first := openAsAdmin(t)
+	api := b.api(first.SecretID)
+	lock, err := api.Lock(t.Context(), backend.LockOptions{Key: "other/lock"})
+	require.NoError(t, err)
+	_, err = api.Put(t.Context(), "app/a", nil, backend.PutOptions{})
+	require.NoError(t, err)
+	require.Contains(t, b.get("/ui/keys?key=other/lock&ask=delete", 200), "Its holder will lose the lock")
+
+	require.Contains(t, b.logInWith(first, "app", `key_prefix "app/" { policy = "write" }`), "There may be other keys here")
+	require.Contains(t, b.get("/ui/keys?under=other/", 200), "This token cannot see any keys here.")
+	require.NotContains(t, b.get("/ui/keys?under=app/", 200), "cannot see")
+	require.Contains(t, b.get("/ui/keys?under=app/none/", 200), "Nothing here yet.")
+	require.Contains(t, b.get("/ui/sessions", 200), "This token cannot see any sessions.")
+	require.Contains(t, b.get("/ui/sessions?end="+lock.Session(), 200), "This token cannot see the session")
+	require.Contains(t, b.post("/ui/keys?key=app/b", 200, "cas", "0", "value", "v"), "Saved")
+
+	refusal := b.post("/ui/keys?key=other/b", 403, "cas", "0", "value", "typed")
+	require.Contains(t, refusal, "typed</textarea>")
+	_, body, _ := strings.Cut(refusal, "<main")
+	require.Equal(t, 1, strings.Count(body, "Permission denied"))
+	require.Contains(t, b.get("/ui/members", 403), "agent:read")
+}
+
+func TestEditPolicy(t *testing.T) {
+	b, first := openAsAdmin(t)
+	api := b.api(first.SecretID)
+	p, err := api.PutPolicy(t.Context(), httpapi.Policy{Name: "app", Rules: `acl = "read"`, Datacenters: []string{"dc1"}})
+	require.NoError(t, err)
+	save := func(status int, form string) string {
+		return b.post("/ui/policies", status, "id", p.ID, "cas", version(t, form), "name", "app", "rules", `operator = "read"`,
+			"datacenter", capture(t, `name="datacenter" value="(.*?)"`, form))
+	}
+	form := b.get("/ui/policies?name=app&edit", 200)
+	p.Rules = `acl = "deny"`
+	_, err = api.PutPolicy(t.Context(), *p)
+	require.NoError(t, err)
+
+	form = save(409, form)
+	require.Equal(t, p.Rules, capture(t, `<pre>(.*?)</pre>`, form))
+	require.Equal(t, `operator = "read"`, capture(t, `\n(.*?)</textarea>`, form))
+	require.Contains(t, save(200, form), "Saved.")
+	stored, err := api.Policy(t.Context(), "app")
+	require.NoError(t, err)
+	require.Equal(t, []any{p.ID, `operator = "read"`, p.Datacenters}, []any{stored.ID, stored.Rules, stored.Datacenters})
+
+	require.NoError(t, api.DeletePolicy(t.Context(), p.ID))
+	require.Contains(t, save(409, form), "The policy was deleted after you opened it.")
+}

@@ -63,19 +63,14 @@ func shortBack(address string) string {
 
 var errBusy = backend.Errorf(backend.NotReady, "", "The agent is busy with other uploads, so nothing was changed. Try again.")
 
-// receive reads a form, after checking that the caller may access this agent at all. It charges the form to
-// a budget as its bytes arrive, and done releases the charge.
+// receive reads a form that the caller may submit. It charges the form to a budget as its bytes arrive, and done
+// releases the charge.
 func (v *request) receive(name string) (done func(), err error) {
 	if slices.Contains(publicForms, name) {
 		if v.r.ContentLength > tinyForm {
 			return nil, backend.Errorf(backend.TooLarge, "", "The form is too large: the limit is %s.", size(tinyForm))
 		}
 		return func() {}, v.parseForm(tinyForm)
-	}
-	ctx, cancel := context.WithTimeout(v.r.Context(), apiTimeout)
-	defer cancel()
-	if _, err := v.agent.Status(ctx); err != nil {
-		return nil, err
 	}
 	limit, budget := int64(smallForm), v.h.forms.small
 	if name == "keys" { // URL encoding can triple the size

@@ -11,17 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 )
-
-// deniedAdmin denies every status request.
-type deniedAdmin struct{ three }
-
-func (deniedAdmin) Status(context.Context) (*ringadmin.Status, error) {
-	return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: no")
-}
 
 // countingBody counts the bytes read from it.
 type countingBody struct {
@@ -48,7 +38,8 @@ func TestFormsAreBounded(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w.Code, body.read, w.Body.String()
 	}
-	status, read, text := post(open(t, deniedAdmin{}).Config.Handler, "/ui/keys?key=k", 1000)
+	protected, _ := openAsAdmin(t)
+	status, read, text := post(protected.Config.Handler, "/ui/keys?key=k", 1000)
 	require.Equal(t, []int{403, 0}, []int{status, read}, text)
 
 	b := open(t, three{})

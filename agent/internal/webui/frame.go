@@ -30,20 +30,44 @@ type frame struct {
 	Problems    []ringadmin.Diagnostic
 	Warnings    []ringadmin.Diagnostic
 	Token       bool // the user is logged in
-	Body        any
+	Nav         bool // the user may have access to other views
+	Posted      bool // the page answers a form, so it cannot be loaded again
+	// Elsewhere links to the web UIs of other members, for when this one stops answering.
+	Elsewhere []link
+	Body      any
 
 	status *ringadmin.Status
 	ring   *ringadmin.Ring
+	nodes  []ringadmin.Member
 }
 
-// frame fetches the status and the ring, which every view shows.
+type link struct{ Name, URL string }
+
+// maxElsewhere is the number of other members that a page links to.
+const maxElsewhere = 5
+
+// bareFrame returns a frame that says nothing about the ring.
+func (v *request) bareFrame(title, view string) *frame {
+	return &frame{
+		Title: title, View: view, Theme: v.currentTheme(), Back: v.back(),
+		Token: v.token != "", Nav: true, Posted: v.r.Method == http.MethodPost,
+	}
+}
+
+// dataViews are the views that a token can use without the right to read the agent's status.
+var dataViews = []string{"keys", "sessions", "tokens", "policies"}
+
+// frame fetches the status and the ring, which every view shows to a token that may read them.
 func (v *request) frame(title, view string) (*frame, error) {
+	f := v.bareFrame(title, view)
 	status, err := v.agent.Status(v.ctx)
+	if backend.CodeOf(err) == backend.Unauthorized && slices.Contains(dataViews, view) {
+		return f, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	f := &frame{Title: title, View: view, Theme: v.currentTheme(), Back: v.back(), Node: status.Name, Token: v.token != "", status: status}
-	f.RingName = status.RingName
+	f.Node, f.RingName, f.status = status.Name, status.RingName, status
 	f.Problems, f.Warnings = problem.In(status, ringadmin.SeverityProblem), problem.In(status, ringadmin.SeverityWarning)
 	if status.RingID == "" {
 		f.ring, f.Risk, f.Alarm = &ringadmin.Ring{}, "no ring yet", true
@@ -51,6 +75,14 @@ func (v *request) frame(title, view string) (*frame, error) {
 	}
 	if f.ring, err = v.agent.Ring(v.ctx); err != nil {
 		return nil, err
+	}
+	if f.nodes, err = v.agent.Members(v.ctx); err != nil {
+		return nil, err
+	}
+	for _, n := range f.nodes {
+		if n.HTTPAddr != "" && n.State == "alive" && n.Name != f.Node && len(f.Elsewhere) < maxElsewhere {
+			f.Elsewhere = append(f.Elsewhere, link{n.Name, pageAt(n.HTTPAddr, v.r.TLS != nil)})
+		}
 	}
 	f.Members = membersOf(f.ring)
 	switch may := f.mayFail(); {
@@ -213,49 +245,4 @@ func (f *frame) Detail() string {
 		return fmt.Sprintf("Each key has %d copies, at most %d in any zone, and a quorum is %d.", copies, copies-ring.Majority(copies), ring.Majority(copies))
 	}
 	return fmt.Sprintf("Each key has %d copies, and a quorum is %d.", copies, copies/2+1)
-}
-
-func (v *request) currentTheme() string {
-	if c, err := v.r.Cookie(themeCookie); err == nil && (c.Value == "dark" || c.Value == "light") {
-		return c.Value
-	}
-	return ""
-}
-
-func (v *request) setTheme() error {
-	if t := v.r.PostFormValue("theme"); t == "dark" || t == "light" {
-		v.setCookie(themeCookie, t, 365*24*3600)
-	}
-	return v.redirect(v.back())
-}
-
-// setCookie sets a cookie that scripts and other sites cannot access. A lifetime of zero seconds makes it a
-// session cookie, and a negative one deletes it. Without a path, it applies to the directory of the views.
-func (v *request) setCookie(name, value string, seconds int) {
-	http.SetCookie(v.w, &http.Cookie{
-		Name: name, Value: value, MaxAge: seconds,
-		HttpOnly: true, Secure: v.r.TLS != nil, SameSite: http.SameSiteStrictMode,
-	})
-}
-
-func (v *request) login() error {
-	token := strings.TrimSpace(v.r.PostFormValue("token"))
-	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' || r == ';' || r == '"' || r == ',' || r == '\\' }) || len(token) > 256 {
-		return backend.Errorf(backend.Unauthorized, "", "malformed token")
-	}
-	holder, err := v.client(token)
-	if err != nil {
-		return err
-	}
-	defer holder.Close() // always nil
-	if _, err := holder.Status(v.ctx); err != nil {
-		return err
-	}
-	v.setCookie(tokenCookie, token, 0)
-	return v.redirect(v.back())
-}
-
-func (v *request) logout() error {
-	v.setCookie(tokenCookie, "", -1)
-	return v.redirect(startPage)
 }

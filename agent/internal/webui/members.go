@@ -66,12 +66,13 @@ func formatKeyCount(s *ringadmin.Status) string {
 }
 
 // Page returns the URL of another member's web UI, or "" if it is unknown.
-func (v *membersView) Page(id string) string {
-	addr := v.Nodes[id].HTTPAddr
+func (v *membersView) Page(id string) string { return pageAt(v.Nodes[id].HTTPAddr, v.https) }
+
+func pageAt(addr string, https bool) string {
 	switch {
 	case addr == "":
 		return ""
-	case v.https:
+	case https:
 		return "https://" + addr + root
 	}
 	return "http://" + addr + root
@@ -82,12 +83,8 @@ func (v *request) members() error {
 	if err != nil {
 		return err
 	}
-	nodes, err := v.agent.Members(v.ctx)
-	if err != nil {
-		return err
-	}
 	view := &membersView{frame: f, https: v.r.TLS != nil, Nodes: map[string]ringadmin.Member{}}
-	for _, n := range nodes {
+	for _, n := range f.nodes {
 		if n.State == "alive" || view.Nodes[n.ID].ID == "" {
 			view.Nodes[n.ID] = n
 		}

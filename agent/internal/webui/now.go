@@ -34,7 +34,9 @@ type event struct {
 	Part string // the same as a percentage
 	What string
 	Room bool // there is space for the label
-	End  bool // the label is left of the mark
+	// WideOnly means that a phone has no space for it.
+	WideOnly bool
+	End      bool // the label is left of the mark
 }
 
 // graph is one or two time series on a common scale.
@@ -125,24 +127,44 @@ func span(r *httpapi.Recent) time.Duration {
 	return max(summaryWindow, (time.Duration(len(r.Moments))*r.Step + time.Minute - 1).Truncate(time.Minute))
 }
 
+// The number of characters that fit above a graph.
+const wideGraphChars, phoneGraphChars = 70, 46
+
 // events positions the events on the time axis, and hides labels that would overlap.
 func events(r *httpapi.Recent) (all []event) {
-	free := 0.0
+	wide, phone := labelRow{chars: wideGraphChars}, labelRow{chars: phoneGraphChars}
 	for _, e := range r.Events {
 		part := 1 - r.Until.Sub(e.At).Seconds()/span(r).Seconds()
 		if part < 0 || part > 1 {
 			continue
 		}
-		one := event{At: fmt.Sprintf("%.1f", part*graphWidth), Part: fmt.Sprintf("%.1f%%", part*100), What: e.What, End: part > .8}
-		if width := float64(len(e.What)+2) / 70; one.End && part-width >= free || !one.End && part >= free {
-			one.Room = true
-			if free = part; !one.End {
-				free += width
-			}
-		}
+		one := event{At: fmt.Sprintf("%.1f", part*graphWidth), Part: fmt.Sprintf("%.1f%%", part*100), What: e.What}
+		one.End = part+phone.width(e.What) > 1
+		one.Room = wide.place(&one, part)
+		one.WideOnly = one.Room && !phone.place(&one, part)
 		all = append(all, one)
 	}
 	return all
+}
+
+// A labelRow is filled from the left. Positions are fractions of its width.
+type labelRow struct {
+	chars int
+	free  float64
+}
+
+func (r *labelRow) width(label string) float64 { return float64(len(label)+2) / float64(r.chars) }
+
+// place takes the room for an event's label, and reports whether there was any.
+func (r *labelRow) place(e *event, at float64) bool {
+	if e.End {
+		at -= r.width(e.What)
+	}
+	if at < r.free {
+		return false
+	}
+	r.free = at + r.width(e.What)
+	return true
 }
 
 // plot graphs the series over time. NaN leaves a gap.

@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"context"
 	"embed"
-	"errors"
 	"html/template"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,12 +17,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
-	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/preflight"
 )
 
 //go:embed assets
 var assets embed.FS
+
+// assetTypes maps the extensions of the assets that browsers load to their content types.
+var assetTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
 const (
 	// root is the path of all views. Links, redirects and cookies never name it, so that the UI also works
@@ -71,10 +73,8 @@ type request struct {
 	ctx   context.Context
 	agent *httpapi.Client
 	token string
-	// returnTo is the URL to return to after a change, if it differs from the request's.
-	returnTo string
 	// unsaved is the user's input if saving it may have failed.
-	unsaved *keysView
+	unsaved *draft
 	// slot is the pool in which the request holds a slot, or nil.
 	slot chan struct{}
 }
@@ -97,7 +97,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.ContentLength != 0 {
 		_ = conn.SetReadDeadline(time.Now().Add(connTimeout))
 	}
-	if kind := map[string]string{"page.css": "text/css; charset=utf-8", "page.js": "text/javascript; charset=utf-8", "icon.svg": "image/svg+xml"}[name]; kind != "" {
+	if kind := assetTypes[filepath.Ext(name)]; kind != "" {
 		text, err := assets.ReadFile("assets/" + name)
 		if err != nil {
 			http.NotFound(w, r)
@@ -242,6 +242,17 @@ func (v *request) client(token string) (*httpapi.Client, error) {
 	return httpapi.NewClient(httpapi.ClientConfig{Addr: "127.0.0.1", From: "this agent", Token: token, Transport: localTransport{v.h.api, v.r}})
 }
 
+// filtered calls read with a client of its own, and reports whether ACLs may have hidden a part of what it has read.
+func (v *request) filtered(read func(agent *httpapi.Client) error) (bool, error) {
+	agent, err := v.client(v.token)
+	if err != nil {
+		return false, err
+	}
+	defer agent.Close() // always nil
+	err = read(agent)
+	return agent.Hidden() != httpapi.HiddenNothing, err
+}
+
 // show renders a view inside the layout.
 func (v *request) show(status int, view, title string, body any) error {
 	f, err := v.frame(title, view)
@@ -263,67 +274,9 @@ func (v *request) render(status int, view string, f *frame) error {
 	return nil
 }
 
-// errorView is shown instead of a view that failed.
-type errorView struct {
-	What, Why string
-	// Login shows the login form, and Again shows a retry link.
-	Login, Again bool
-	Kept         *keysView
-}
-
-// fail renders the error page for a failed view or change.
-func (v *request) fail(err error) {
-	t, status := explain(err), http.StatusServiceUnavailable
-	if code := backend.CodeOf(err); code == backend.Invalid || code == backend.TooLarge {
-		status = http.StatusBadRequest
-	}
-	if t.Kept = v.unsaved; t.Login {
-		status = http.StatusForbidden
-		switch {
-		case v.r.URL.Path == root+"login":
-			t.What, t.Why = loginTitle, "The token was not accepted. "+t.Why
-		case v.token == "": // the user has done nothing wrong yet
-			t.What, t.Why = loginTitle, ""
-		}
-	}
-	f := &frame{Title: t.What, View: "error", Theme: v.currentTheme(), Back: v.back(), Token: v.token != "", Body: t}
-	if err := v.render(status, "error", f); err != nil {
-		http.Error(v.w, err.Error(), http.StatusInternalServerError)
-	}
-}
-
-func explain(err error) errorView {
-	var e *backend.Error
-	if !errors.As(err, &e) {
-		return errorView{What: "The request failed.", Why: err.Error(), Again: true}
-	}
-	switch e.Code {
-	case backend.Unauthorized:
-		if strings.Contains(e.Message, phrase.HostRefused) || strings.Contains(e.Message, phrase.LocalOnly) {
-			return errorView{What: "This agent rejected the request.", Why: e.Message}
-		}
-		if strings.HasPrefix(e.Message, phrase.UnknownToken) {
-			return errorView{What: "Your token is no longer valid.", Why: "It does not exist, has expired or was revoked.", Login: true}
-		}
-		return errorView{What: "Permission denied.", Why: e.Message, Login: true}
-	case backend.UnknownOutcome:
-		return errorView{What: "The outcome is unknown.", Why: "Too few members confirmed the change in time, so it may or may not have been applied. Check the current state before you try again. " + e.Error(), Again: true}
-	case backend.NoQuorum, backend.Canceled:
-		return errorView{What: "No quorum.", Why: "Too few members answered in time. No data is lost: requests will succeed again when enough of them answer. " + e.Error(), Again: true}
-	case backend.Invalid, backend.TooLarge:
-		return errorView{What: "Invalid request.", Why: e.Message, Again: true}
-	case backend.NotReady, backend.Closed:
-		return errorView{What: "The agent is not serving requests.", Why: e.Message, Again: true}
-	}
-	return errorView{What: "The request failed.", Why: e.Error(), Again: true}
-}
-
 // back returns the relative URL of the current view, for forms and links that return to it.
 func (v *request) back() string {
-	switch {
-	case v.returnTo != "":
-		return v.returnTo
-	case v.r.Method == http.MethodPost && slices.Contains(publicForms, strings.TrimPrefix(v.r.URL.Path, root)):
+	if v.r.Method == http.MethodPost && slices.Contains(publicForms, strings.TrimPrefix(v.r.URL.Path, root)) {
 		return localURL(v.r.PostForm.Get("back")) // PostForm is nil until the form has been parsed
 	}
 	return localURL(v.r.URL.RequestURI())

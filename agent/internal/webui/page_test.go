@@ -222,7 +222,7 @@ func TestKeys(t *testing.T) {
 	require.Contains(t, page, "Edit conflict")
 	require.Contains(t, page, "<mark>three</mark>")
 	require.Contains(t, page, "<mark>four</mark>")
-	require.Contains(t, page, "one\nfour</textarea>")
+	require.Contains(t, b.submit(page, 200, nil, "do", "edit"), "one\nfour</textarea>")
 	require.Contains(t, b.post("/ui/keys?key=config/a", 409, "cas", read, "do", "delete"), "so it was not deleted")
 	further := b.post("/ui/keys?key=config/a", 200, "cas", version(t, page), "value", "one\nfive", "do", "edit")
 	require.Contains(t, further, "one\nfive</textarea>")

@@ -4,8 +4,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
@@ -14,9 +16,11 @@ type policiesView struct {
 	Policies []httpapi.Policy
 	Notice   string
 
-	// Form is the input for a new policy, and Problem says why it was rejected.
-	Form    *httpapi.Policy
-	Problem string
+	// Form is the input for a policy, which has no ID if it is new, and Problem says why it was rejected. Stored is the
+	// version that the input has conflicted with.
+	Form, Stored *httpapi.Policy
+	Problem      string
+	Saved        bool
 
 	Policy *httpapi.Policy
 	Tokens int      // the number of tokens to which Policy is attached
@@ -38,6 +42,10 @@ func (v *request) policies() error {
 	case slices.ContainsFunc(all, func(p httpapi.Policy) bool { return p.Name == name }):
 		if view.Policy, err = v.agent.Policy(v.ctx, name); err != nil {
 			return err
+		}
+		if view.Saved = v.q.Has("saved"); v.q.Has("edit") && !isBuiltIn(view.Policy.ID) {
+			view.Form = view.Policy
+			break
 		}
 		tokens, err := v.agent.Tokens(v.ctx)
 		if err != nil {
@@ -68,14 +76,57 @@ func (v *request) submitPolicies() error {
 		Name: strings.TrimSpace(v.r.PostFormValue("name")), Description: v.r.PostFormValue("description"),
 		Rules: strings.ReplaceAll(v.r.PostFormValue("rules"), "\r\n", "\n"),
 	}
-	_, err := v.agent.PutPolicy(v.ctx, form)
-	if problem := inputProblem(err); problem != "" {
-		return v.show(http.StatusBadRequest, "policies", "Policies", &policiesView{Form: &form, Problem: problem})
+	err := v.savePolicy(&form)
+	view := &policiesView{Form: &form}
+	switch {
+	case err == nil:
+		return v.redirect("policies?" + url.Values{"name": {form.Name}}.Encode() + "&saved")
+	case backend.CodeOf(err) == backend.Conflict:
+		return v.policyConflict(&form)
+	case backend.CodeOf(err) == backend.Unauthorized:
+		return err
+	case inputProblem(err) != "":
+		view.Problem = inputProblem(err)
+		return v.show(http.StatusBadRequest, "policies", "Policies", view)
 	}
+	why := explain(err)
+	view.Problem = why.What + " " + why.Why
+	f := v.bareFrame("Policies", "policies")
+	f.Body = view
+	return v.render(statusOf(err), "policies", f)
+}
+
+// savePolicy creates a policy, or replaces the version that the form names.
+func (v *request) savePolicy(form *httpapi.Policy) (err error) {
+	if form.ID = v.r.PostFormValue("id"); form.ID == "" {
+		_, err = v.agent.PutPolicy(v.ctx, *form)
+		return err
+	}
+	if form.ModifyIndex, err = strconv.ParseUint(v.r.PostFormValue("cas"), 10, 64); err != nil {
+		return backend.Errorf(backend.Invalid, "", "The form is missing the policy's version. Open the policy again.")
+	}
+	form.Datacenters = v.r.PostForm["datacenter"]
+	_, err = v.agent.ReplacePolicy(v.ctx, *form)
+	return err
+}
+
+// policyConflict shows the stored policy above the user's, which is then based on it.
+func (v *request) policyConflict(form *httpapi.Policy) error {
+	all, err := v.agent.Policies(v.ctx)
 	if err != nil {
 		return err
 	}
-	return v.redirect("policies?" + url.Values{"name": {form.Name}}.Encode())
+	view := &policiesView{Form: form}
+	if !slices.ContainsFunc(all, func(p httpapi.Policy) bool { return p.ID == form.ID }) {
+		form.ID, view.Problem = "", "The policy was deleted after you opened it. You can create it again, but no token will have it."
+		return v.show(http.StatusConflict, "policies", "Policies", view)
+	}
+	if view.Stored, err = v.agent.Policy(v.ctx, form.ID); err != nil {
+		return err
+	}
+	form.ModifyIndex, form.Datacenters = view.Stored.ModifyIndex, view.Stored.Datacenters
+	view.Problem = "The policy was modified after you opened it, so nothing was saved. Saving again replaces the current version."
+	return v.show(http.StatusConflict, "policies", "Policies", view)
 }
 
 // deletePolicy takes an ID, so that it spares a policy that has taken the name since the user confirmed.

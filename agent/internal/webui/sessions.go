@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord"
+	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
 const (
@@ -43,6 +44,8 @@ type sessionsView struct {
 	After    string
 	End      *session
 	Ended    bool
+	// Filtered means that the token may not see all sessions, and LocksFiltered that it may not see all of their locks.
+	Filtered, LocksFiltered bool
 }
 
 // Next returns the cursor of the next page, or "" on the last page.
@@ -55,13 +58,16 @@ func (v *sessionsView) Next() string {
 
 func (s *session) order() string { return s.Name + "\x00" + s.ID }
 
-func (v *request) sessions() error {
-	text, err := v.agent.Page(v.ctx, "/v1/session/list", nil)
-	if err != nil {
-		return err
-	}
+func (v *request) sessions() (err error) {
 	view := &sessionsView{After: v.q.Get("after")}
-	if err := json.Unmarshal(text, &view.Sessions); err != nil {
+	view.Filtered, err = v.filtered(func(agent *httpapi.Client) error {
+		text, err := agent.Page(v.ctx, "/v1/session/list", nil)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, &view.Sessions)
+	})
+	if err != nil {
 		return err
 	}
 	view.All = len(view.Sessions)
@@ -72,7 +78,8 @@ func (v *request) sessions() error {
 	slices.SortFunc(view.Sessions, func(a, b *session) int { return strings.Compare(a.order(), b.order()) })
 	view.Sessions = slices.DeleteFunc(view.Sessions, func(s *session) bool { return s.order() <= view.After })
 	view.Sessions = view.Sessions[:min(len(view.Sessions), pageSessions)]
-	if err := v.locks(view.Sessions); err != nil {
+	view.LocksFiltered, err = v.filtered(func(agent *httpapi.Client) error { return v.locks(agent, view.Sessions) })
+	if err != nil {
 		return err
 	}
 	for _, s := range view.Sessions {
@@ -88,7 +95,7 @@ func (v *request) sessions() error {
 }
 
 // locks fetches the locks that each session holds.
-func (v *request) locks(sessions []*session) error {
+func (v *request) locks(agent *httpapi.Client, sessions []*session) error {
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, lockQueries)
 	errs := make([]error, len(sessions))
@@ -96,7 +103,7 @@ func (v *request) locks(sessions []*session) error {
 		turns <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turns }()
-			page, err := v.agent.Locks(v.ctx, s.ID)
+			page, err := agent.Locks(v.ctx, s.ID)
 			if err != nil {
 				errs[i] = err
 				return

@@ -53,6 +53,7 @@ var keyRoutes = map[string]bool{
 	"POST /v1/chord/tx/get": false, "POST /v1/chord/tx/put": false, "POST /v1/chord/tx/delete": false,
 	"PUT /v1/txn": true, "POST /v1/chord/txn": true, "POST /v1/chord/tx/begin": true, "POST /v1/chord/tx/list": true,
 	"POST /v1/chord/tx/commit": true, "POST /v1/chord/tx/rollback": true, "GET /v1/chord/changes": true,
+	"GET /ui/keys": true, "POST /ui/keys": true, "GET /ui/sessions": true,
 }
 
 // unreadBody is a request body that fails the test if it is read.

@@ -1,55 +1,41 @@
-// The UI works without this script. It periodically refetches the page and replaces the live
-// parts that have changed, except for a part that has the focus.
-"use strict";
-const refreshInterval = 3000;
-async function refresh() {
-	const parts = [...document.querySelectorAll("[data-live]")];
-	if (document.hidden || parts.length === 0) return;
-	const response = await fetch(location.href, { headers: { Accept: "text/html" } });
-	if (!response.ok) return;
-	const now = new DOMParser().parseFromString(await response.text(), "text/html");
-	for (const part of parts) {
-		const next = now.getElementById(part.id);
-		if (next && !part.contains(document.activeElement) && next.innerHTML !== part.innerHTML) part.replaceWith(document.adoptNode(next));
-	}
+// The UI works without scripts. They keep it current, and keep the user from losing input.
+import "./drafts.js";
+import "./json.js";
+import "./refresh.js";
+
+// A second click would discard the answer to the first, which may hold a new token's secret. The user may also have
+// stopped the request, so the form is blocked only for as long as a request can take.
+const longestRequest = 12000;
+let submittedAt = -Infinity;
+addEventListener("pageshow", () => { submittedAt = -Infinity; });
+for (const form of document.querySelectorAll("main form[method=post]")) {
+	form.addEventListener("submit", event => {
+		if (performance.now() - submittedAt < longestRequest) event.preventDefault();
+		else submittedAt = performance.now();
+	});
 }
+
+// The theme changes without loading the page again.
+const theme = document.querySelector("form.theme");
+theme.hidden = false;
+theme.addEventListener("submit", event => {
+	event.preventDefault();
+	document.documentElement.dataset.theme = event.submitter.value;
+	const body = new URLSearchParams({ theme: event.submitter.value });
+	fetch(theme.action, { method: "POST", body, redirect: "manual", keepalive: true }).catch(() => {}); // refresh.js reports an outage.
+});
+
 // A new token's secret must not come back with the browser's history, and a reload should open the list
 // instead of submitting the form again.
 const secret = document.querySelector("[data-secret]");
 if (secret) {
-	history.replaceState(null, "", location.href);
+	history.replaceState(null, "", "tokens");
 	addEventListener("pagehide", () => secret.replaceChildren("The secret is no longer shown."));
 	const copy = secret.querySelector("button");
 	copy.hidden = !navigator.clipboard;
 	copy.onclick = () => navigator.clipboard.writeText(secret.querySelector("code").textContent)
 		.then(() => { copy.textContent = "Copied"; }, () => { copy.textContent = "Copy failed"; });
 }
-// An editor marks a value that seems to be meant as JSON, but is not valid. It can still be saved. Neither
-// the section of an INI file nor a template looks like JSON.
-const looksLikeJSON = /^\s*(\{(?![{%])|\[\s*(["{[\]\d-]|true\b|false\b|null\b))/;
-function jsonError(text) {
-	try {
-		JSON.parse(text);
-		return "";
-	} catch (error) {
-		return error.message;
-	}
-}
-for (const editor of document.querySelectorAll("textarea[name=value]:not([hidden])")) {
-	const note = Object.assign(document.createElement("p"), { id: "json-error", className: "problem all", role: "status" });
-	editor.closest("label").after(note);
-	editor.setAttribute("aria-describedby", note.id);
-	const wasJSON = looksLikeJSON.test(editor.defaultValue) && !jsonError(editor.defaultValue);
-	const check = () => {
-		const key = editor.form.elements.key?.value ?? new URL(editor.form.action).searchParams.get("key");
-		const expected = wasJSON || key.endsWith(".json") || looksLikeJSON.test(editor.value);
-		const error = expected && editor.value.trim() ? jsonError(editor.value) : "";
-		note.textContent = error && `This is not valid JSON: ${error}. You can save it anyway.`;
-		editor.setAttribute("aria-invalid", Boolean(error));
-	};
-	editor.form.addEventListener("input", check);
-	check();
-}
+
 const continueButton = document.querySelector("[data-continue] button");
-if (continueButton) continueButton.form.requestSubmit(continueButton);
-if (!document.querySelector("[role=alert]")) setInterval(() => refresh().catch(() => {}), refreshInterval);
+if (continueButton) addEventListener("pageshow", () => continueButton.form.requestSubmit(continueButton), { once: true });
