@@ -55,7 +55,7 @@ func (res *Resolver) commit(ctx context.Context, do change) error {
 		} else {
 			err = res.apply(ctx, known.aclSnapshot, do)
 		}
-		if code := backend.CodeOf(err); code != backend.Conflict && code != backend.TxnConflict {
+		if code := backend.CodeOf(err); code != backend.Conflict && code != backend.TxnConflict || err == errOutdated {
 			return err
 		}
 		select {

@@ -54,6 +54,9 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 	return res.PutPolicyIf(ctx, want, backend.Condition{})
 }
 
+// errOutdated is the one conflict that trying again cannot resolve.
+var errOutdated = backend.Errorf(backend.Conflict, "", "the policy has been modified or deleted since that index; read it again")
+
 // PutPolicyIf is PutPolicy with a condition on the policy's modify index.
 func (res *Resolver) PutPolicyIf(ctx context.Context, want Policy, condition backend.Condition) (*Policy, error) {
 	if err := want.check(); err != nil {
@@ -66,7 +69,7 @@ func (res *Resolver) PutPolicyIf(ctx context.Context, want Policy, condition bac
 		index, conditional := condition.Index()
 		switch {
 		case conditional && (before == nil && index != 0 || before != nil && before.index != index):
-			return nil, backend.Errorf(backend.Conflict, "", "the policy has been modified or deleted since index %d; read it again", index)
+			return nil, errOutdated
 		case p.ID != "" && before == nil:
 			return nil, ErrNoPolicy
 		case before != nil && isBuiltIn(before.ID):
