@@ -173,3 +173,17 @@ func testRingShowsCurrentAddresses(t *testing.T) {
 		}, testTimeout, 20*time.Millisecond)
 	}
 }
+
+func TestMembersOfTheSmallestRingsAreIndispensable(t *testing.T) {
+	for members, want := range map[int]bool{1: true, 2: true, 3: false} {
+		ringtest.Virtual(t, func(t *testing.T) {
+			nodes := openRing(t, members)
+			client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
+			waitReady(t, client)
+			require.False(t, client.IsIndispensable())
+			for _, n := range nodes {
+				require.Equal(t, want, n.IsIndispensable(), "%d members", members)
+			}
+		})
+	}
+}
