@@ -225,7 +225,7 @@ var (
 		`Change the storage type to "cockroachdb", one server at a time.`)
 	ServerPluginTransactions = define("server_plugin_transactions", warning, "hosts/socket.md#openbaos-external-plugins",
 		"OpenBao drops the transactions of an external plugin, whose requests then fail.",
-		"Switch to the adapter.")
+		"Upgrade OpenBao to 2.7.2 or newer.")
 	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#configure",
 		"The server on postgres_socket serves reads while it is not active.",
 		"Set disable_standby_reads = true, and restart it.")

@@ -7,8 +7,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// OpenBao begins the transaction of an external plugin with the context of one gRPC call. When that call returns,
-// database/sql drops the connection, and the plugin's next step fails. The agent cannot prevent that, but sees a
+// Before 2.7.2, OpenBao begins the transaction of an external plugin with the context of one gRPC call. When that call
+// returns, database/sql drops the connection, and the plugin's next step fails. The agent cannot prevent that, but sees a
 // transaction end just after its start, without a statement. A client that hangs up seldom hits that moment.
 
 const (
@@ -22,7 +22,7 @@ const (
 
 var pluginTransactions = problem.ServerPluginTransactions.New("OpenBao drops transactions right after their start, as it does " +
 	`for each transaction of an external plugin on storage "postgresql". Their requests fail with "transaction has already ` +
-	`been committed or rolled back". If they do, switch to the adapter: an OpenBao that is built with storage "chord"`)
+	`been committed or rolled back". If they do, upgrade OpenBao to 2.7.2 or newer`)
 
 // A pluginDetector recognizes the failing transactions of an external plugin. It is safe for concurrent use.
 type pluginDetector struct {
