@@ -97,9 +97,23 @@ func (m *Monitor) knownVersion(at fmt.Stringer, key string, ballot register.Ball
 
 // requireValue requires that a ballot has one value everywhere.
 func (m *Monitor) requireValue(at fmt.Stringer, key string, cell *register.Cell) {
-	if v := m.knownVersion(at, key, cell.Accepted); !cell.IsZero() && v.sum != m.checksum(*cell) {
+	if v := m.knownVersion(at, key, cell.Accepted); !cell.IsZero() && v.sum != m.checksum(*cell) && !m.isVoided(v, cell) {
 		m.failf("%s has a second value for %v", at, v)
 	}
+}
+
+// isVoided reports whether cell is the tombstone into which a later clearing configuration has turned v.
+func (m *Monitor) isVoided(v *version, cell *register.Cell) bool {
+	voided := register.Cell{Accepted: v.ballot, Value: register.Value{Lineage: v.value.Lineage}}
+	if strings.HasPrefix(v.key, "\x00") || m.checksum(*cell) != m.checksum(voided) {
+		return false
+	}
+	for number, e := range m.epochs {
+		if number >= v.storedIn && e.conf.Clearing() {
+			return true
+		}
+	}
+	return false
 }
 
 // addVersion records a cell, unless it is known.
