@@ -58,6 +58,7 @@ or -yes.`
 	c.flags.BoolVar(&r.abandon, "abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.flags.BoolVar(&r.standby, "standby", false, "With -at, keep the ring closed, as a standby")
 	c.flags.BoolVar(&r.takeOver, "take-over", false, "With -at, replace the ring that saved the files, which then admits no writer")
+	c.flags.BoolVar(&r.noMark, "no-mark", false, "With -take-over, leave no mark, so that the other ring can still serve")
 	c.flags.BoolVar(&r.drill, "drill", false, "With -at, open a copy of the ring that saved the files, which stays in service")
 	c.flags.DurationVar(&r.every, "every", 0, "With -standby, follow the latest point at this `INTERVAL`, such as 5m")
 	c.flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation after a warning")
@@ -90,6 +91,7 @@ type restoreCommand struct {
 	abandon, noSave, yes bool
 	standby              bool
 	takeOver, drill      bool
+	noMark               bool
 	every                time.Duration
 }
 
@@ -179,7 +181,7 @@ func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *
 		if err := r.checkNoStandby(ctx, agent); err != nil {
 			return err
 		}
-		if err := r.beginTakeover(ctx, t); err != nil {
+		if err := r.beginTakeover(ctx, agent, t); err != nil {
 			return errors.Join(err, earlier.discard())
 		}
 		req := r.request

@@ -2,7 +2,9 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -31,9 +33,16 @@ const unmarkedWarning = `warning: the other ring will not learn of this takeover
 To prevent that, create an empty file named %s
 `
 
+const markFailed = `nothing was changed, because the mark that stops the other ring could not be written: %w
+Use credentials that may write to %s. If there are none, add -no-mark, and keep that ring from serving yourself`
+
 const markedNotice = "the ring %s is marked as replaced. It admits no writer within a minute, or when it returns\n"
 
 const markStaysNotice = `The mark stays, so repeat this command. To keep the ring %s in service instead, run this there:
+chord-plugin snapshot forget -promotion
+`
+
+const markDeletedNotice = `The mark is deleted, so the ring %s stays in service. If its status reports ring_replaced, run this there:
 chord-plugin snapshot forget -promotion
 `
 
@@ -45,6 +54,8 @@ func (r *restoreCommand) checkIntentFlags() error {
 	switch {
 	case r.takeOver && r.drill:
 		return usagef("-take-over and -drill are mutually exclusive")
+	case r.noMark && !r.takeOver:
+		return usagef("-no-mark requires -take-over")
 	case (r.takeOver || r.drill) && (r.standby || r.input.at == ""):
 		return usagef("-take-over and -drill open a ring with the backups of another, so they require -at, and exclude -standby")
 	}
@@ -86,35 +97,50 @@ func (r *restoreCommand) planTakeover(ctx context.Context, ring, location string
 
 // beginTakeover leaves the mark. That precedes the restore, because the agent may finish it after this command was
 // interrupted. t may be nil.
-func (r *restoreCommand) beginTakeover(ctx context.Context, t *takeover) error {
-	if t == nil {
+func (r *restoreCommand) beginTakeover(ctx context.Context, agent *httpapi.Client, t *takeover) error {
+	switch {
+	case t == nil:
 		return nil
-	}
-	if t.location == "" {
+	case t.location == "":
 		fmt.Fprintf(r.stderr, unmarkedWarning, "-at standby leaves no mark", t.mark+" in that ring's snapshot_dir")
 		return nil
+	case r.noMark:
+		fmt.Fprintf(r.stderr, unmarkedWarning, "-no-mark leaves no mark", t.mark+" in "+t.location)
+		return nil
 	}
-	if err := t.putMark(ctx); err != nil { // A failover must remain possible without the right to write there.
-		fmt.Fprintf(r.stderr, unmarkedWarning, err, t.mark+" in "+t.location)
-		return r.requireConfirmation(ctx, r.yes)
+	// Like a restore, this read needs acl:write. Even a mark that exists only for a moment can depose a server.
+	if _, err := agent.SnapshotScheduleState(ctx, backup.RestoreJob); backend.CodeOf(err) == backend.Unauthorized {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if err := t.useTarget(ctx, backup.PutMark); err != nil {
+		_ = t.useTarget(context.WithoutCancel(ctx), removeMark) // It may have been written nevertheless.
+		return fmt.Errorf(markFailed, err, t.location)
 	}
 	t.isMarked = true
 	fmt.Fprintf(r.stderr, markedNotice, t.ring)
 	return nil
 }
 
-func (t *takeover) putMark(ctx context.Context) error {
+// useTarget calls f with the other ring's target, and the name of the mark.
+func (t *takeover) useTarget(ctx context.Context, f func(_ context.Context, _ backup.Store, mark string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	store, err := openStore(t.location)
 	if err != nil {
 		return err
 	}
-	return backup.PutMark(ctx, store, t.mark)
+	return f(ctx, store, t.mark)
+}
+
+func removeMark(ctx context.Context, s backup.Store, mark string) error {
+	if err := s.Remove(ctx, mark); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // endTakeover follows the restore, whose result it is given. A ring that takes over again no longer counts as replaced
-// itself. t may be nil.
+// itself, and one that has failed to take over stops no other. t may be nil.
 func (r *restoreCommand) endTakeover(ctx context.Context, agent *httpapi.Client, t *takeover, failure error) {
 	switch {
 	case t == nil:
@@ -123,9 +149,18 @@ func (r *restoreCommand) endTakeover(ctx context.Context, agent *httpapi.Client,
 		if err != nil && backend.CodeOf(err) != backend.Invalid { // Invalid means that the ring knows of no mark.
 			fmt.Fprintf(r.stderr, "warning: if status reports ring_replaced, run chord-plugin snapshot forget -promotion: %v\n", err)
 		}
-	case t.isMarked:
+	case !t.isMarked:
+	case ctx.Err() == nil && neverOpens(failure) && t.useTarget(ctx, removeMark) == nil:
+		fmt.Fprintf(r.stderr, markDeletedNotice, t.ring)
+	default:
 		fmt.Fprintf(r.stderr, markStaysNotice, t.ring)
 	}
+}
+
+// neverOpens reports whether a failed restore is over, so that the ring will not serve its keys.
+func neverOpens(failure error) bool {
+	code := backend.CodeOf(failure)
+	return wasRefused(failure) || code == backend.Conflict || code == backend.NotReady || code == backend.NoQuorum
 }
 
 // ownLabel returns the backup.RingLabel of the agent's ring.

@@ -221,13 +221,24 @@ func TestFailedTakeoverKeepsItsMark(t *testing.T) {
 	require.Contains(t, out, "snapshot forget -promotion")
 }
 
-func TestTakeoverWithoutAMarkNeedsAConfirmation(t *testing.T) {
+// No ring has taken over, so the other one must stay in service.
+func TestRefusedTakeoverLeavesNoMark(t *testing.T) {
+	for _, code := range []backend.Code{backend.Invalid, backend.TooLarge, backend.Unauthorized, backend.Conflict, backend.NotReady, backend.NoQuorum} {
+		ring := &restoredRing{status: ringadmin.Status{RingID: "4567cdef"}, restoreErr: injected(code)}
+		exit, out := ring.restore(t.Context(), t, "-take-over -at latest target")
+		require.NotZero(t, exit, out)
+		require.Empty(t, marksInTarget(t), out)
+	}
+}
+
+func TestTakeoverWithoutAMarkNeedsItsOwnFlag(t *testing.T) {
 	unwritable := ringadmin.Status{RingID: "4567cdef", RingName: strings.Repeat("n", 300)} // No file can have such a name.
-	for flags, restores := range map[string]int{"": 0, "-yes": 1} {
+	for flags, restores := range map[string]int{"": 0, "-yes": 0, "-no-mark": 1} {
 		ring := &restoredRing{status: unwritable}
 		_, out := ring.restore(t.Context(), t, flags+" -take-over -at latest target")
-		require.Contains(t, out, "create an empty file named replaced-"+otherRing)
 		require.EqualValues(t, restores, ring.restores.Load(), out)
+		require.Equal(t, restores == 0, strings.Contains(out, "add -no-mark"), out)
+		require.Equal(t, restores == 1, strings.Contains(out, "create an empty file named replaced-"+otherRing), out)
 	}
 }
 
