@@ -11,11 +11,13 @@ import (
 )
 
 // An aclRestore is the part of a restore that concerns tokens, policies and roles. They travel with the keys: a standby
-// ring holds them, and keys that they have protected never open in a ring without ACLs.
+// ring holds them, and keys that they have protected never open to requests without a token.
 type aclRestore struct {
 	resolver *acl.Resolver // nil if the backend has no records
 	in       *upload
 	opts     acl.RestoreOptions
+	// isOwn is set if this ring has saved the snapshot, so that its current rules are meant for those keys.
+	isOwn bool
 	// held, if not nil, has the records of a standby ring that is promoted with a file that has none.
 	held map[string][]byte
 }
@@ -36,13 +38,29 @@ func (a *aclRestore) prepare(ctx context.Context, timeout time.Duration) (err er
 		}
 	}
 	protected := a.in.mayBeProtected() || slices.ContainsFunc(slices.Collect(maps.Keys(a.held)), acl.EnablesACLs)
-	if !protected || a.in.tokens {
+	switch {
+	case !protected, a.opts.TakeOver, a.isOwn && a.in.tokens:
+		return nil
+	case a.isOwn:
+		err = a.resolver.CheckEnabled(ctx)
+	case a.held != nil:
+		err = a.resolver.CheckAnonymous(ctx, a.held, a.in.tokens)
+	default:
+		err = a.resolver.CheckAnonymous(ctx, a.in.records, a.in.tokens)
+	}
+	switch {
+	case !acl.IsDisabled(err):
+		return err
+	case a.in.tokens:
 		return nil
 	}
-	if err = a.resolver.CheckEnabled(ctx); acl.IsDisabled(err) {
-		return errWouldOpenKeys
-	}
-	return err
+	return errWouldOpenKeys
+}
+
+// isOwnRing reports whether id is that of the agent's ring.
+func (h *Handler) isOwnRing(ctx context.Context, id string) bool {
+	status, err := h.briefStatus(ctx)
+	return err == nil && id != "" && status.RingID == id
 }
 
 // restore stores the records, once the upload has been read.

@@ -3,12 +3,14 @@ package server
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
@@ -110,4 +112,37 @@ func TestTakeOverSparesOnlyItsCaller(t *testing.T) {
 	for secret, want := range map[string]int{root: 200, token: 200, own: 403} {
 		require.Equal(t, want, n.Send("GET", "/v1/kv/app/password", "", wire.HeaderToken, secret).Status)
 	}
+}
+
+// openToAnyone lets requests without a token read the keys with a prefix.
+func openToAnyone(t *testing.T, n *node, root, prefix string) {
+	policy := fmt.Sprintf(`{"Name": "public", "Rules": %q}`, fmt.Sprintf(`key_prefix %q { policy = "read" }`, prefix))
+	require.Equal(t, 200, n.Send("PUT", "/v1/acl/policy", policy, wire.HeaderToken, root).Status)
+	got := n.Send("PUT", "/v1/acl/token/"+acl.AnonymousToken, `{"Policies": [{"Name": "public"}]}`, wire.HeaderToken, root)
+	require.Equal(t, 200, got.Status, got.Body)
+}
+
+func TestRestoreOpensNoKeyThroughTheAnonymousToken(t *testing.T) {
+	t.Parallel()
+	closed, _ := savedRing(t)
+	saved, root, _ := restorableRing(t)
+	openToAnyone(t, saved, root, "app/")
+	open := saved.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body
+
+	n, root, _ := serveWithACLs(t, func(c *Config) {
+		c.Backend = &restorable{Recorder: c.Backend.(*apitest.Recorder)}
+		c.Admin.(*apitest.Admin).NodeStatus.RingID = "4567cdef"
+	})
+	own := n.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body
+	openToAnyone(t, n, root, "app/")
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace", own, wire.HeaderToken, root).Status, "the ring's rules are meant for its own keys")
+	for _, query := range []string{"", "?keys-only", "?replace", "?replace&tokens"} {
+		got := n.Send("PUT", "/v1/snapshot"+query, closed, wire.HeaderToken, root)
+		require.Equal(t, 400, got.Status, query)
+		require.Contains(t, got.Body, `read on key_prefix "app/"`)
+		require.Equal(t, 404, n.Send("GET", "/v1/kv/app/password", "").Status)
+	}
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace", open, wire.HeaderToken, root).Status, "anyone could read these keys before")
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&take-over", closed, wire.HeaderToken, root).Status)
+	require.Equal(t, 403, n.Send("GET", "/v1/kv/app/password", "").Status)
 }

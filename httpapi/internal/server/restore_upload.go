@@ -75,10 +75,14 @@ func (u *upload) read(take func(*backend.Entry) error) error {
 			return take(&backend.Entry{Key: e.Key, Value: e.Value, Flags: e.Flags, ExpiresAfter: e.Expires})
 		}
 		u.enablesACLs = u.enablesACLs || acl.EnablesACLs(e.Key)
+		size += len(e.Key) + len(e.Value)
 		if !u.keepsRecords() {
+			if size <= acl.MaxRecordsBytes && len(u.records) < acl.MaxRecords { // They tell which keys were open to anyone.
+				u.records[e.Key] = e.Value
+			}
 			return nil
 		}
-		if size += len(e.Key) + len(e.Value); size > acl.MaxRecordsBytes {
+		if size > acl.MaxRecordsBytes {
 			return backend.Errorf(backend.TooLarge, "", "the snapshot's tokens, policies and roles take more than %d MiB", acl.MaxRecordsBytes>>20)
 		}
 		if err := cmp.Or(u.limits.CheckValue("", e.Value), acl.CheckRecord(e.Key, e.Value)); err != nil {
