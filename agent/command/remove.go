@@ -145,8 +145,8 @@ func riskText(names []string, report *ringadmin.RemoveReport) string {
 		fmt.Fprintf(&b, "%s of the keys may lose acknowledged writes, because none of their remaining\n"+
 			"owners is guaranteed to have the latest value. Such a key may revert to an older value\n"+
 			"or disappear. There is no way to tell afterward which keys were affected.\n"+
-			"The same goes for ACL tokens, policies and roles. A deleted token can work again, and a lost\n"+
-			"policy denies nothing, so check them afterward.\n", share)
+			"The same goes for ACL tokens, policies and roles. A deleted token can work again, and one\n"+
+			"whose policy is lost has no permissions, so check them afterward.\n", share)
 	} else if len(report.Unreadable) == 0 {
 		b.WriteString("No acknowledged writes will be lost: enough owners of every key remain.\n" +
 			"The exception is damage that the survivors find when they check their disks; this command then names the keys.\n")
