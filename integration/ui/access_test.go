@@ -9,6 +9,19 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
 
+// token returns the secret of a new token with a new policy.
+func (r *ring) token(t *testing.T, policy, rules string) string {
+	t.Helper()
+	admin, err := httpapi.NewClient(httpapi.ClientConfig{Addr: r.Members[0].HTTPAddr, Token: r.secret})
+	require.NoError(t, err)
+	defer admin.Close()
+	_, err = admin.PutPolicy(t.Context(), httpapi.Policy{Name: policy, Rules: rules})
+	require.NoError(t, err)
+	token, err := admin.CreateToken(t.Context(), httpapi.TokenRequest{Policies: []string{policy}})
+	require.NoError(t, err)
+	return token.SecretID
+}
+
 // access creates a policy and a token, checks that the secret is shown once, and revokes the token.
 func access(t *testing.T, r *ring, b *browser) {
 	inspect := func(name string) {

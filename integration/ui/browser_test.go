@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -43,12 +44,13 @@ type browser struct {
 
 // openBrowser opens a window on an agent's web UI. The test fails if the Content Security Policy blocks
 // anything, or if a script throws or opens a dialog.
-func openBrowser(t *testing.T, addr string) *browser {
+func openBrowser(t *testing.T, addr string, extra ...chromedp.ExecAllocatorOption) *browser {
 	b := &browser{t: t, url: "http://" + addr}
 	fonts, err := filepath.Abs("testdata/fonts.conf")
 	require.NoError(t, err)
 	options := []chromedp.ExecAllocatorOption{chromedp.WindowSize(1280, 800), chromedp.StartTimeout(limit), chromedp.Env("FONTCONFIG_FILE=" + fonts)}
 	options = append(options, chromedp.Flag("disable-back-forward-cache", true))
+	options = append(options, extra...)
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox)
 	}
@@ -172,6 +174,20 @@ func (b *browser) waitFor(present bool, texts []string) {
 			return err
 		}))
 	}
+}
+
+// waitUntil waits until an expression is true, in this page or in one that replaces it.
+func (b *browser) waitUntil(expression string) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.ctx, limit)
+	defer cancel()
+	require.NoError(b.t, process.Wait(ctx, expression, func(ctx context.Context) error {
+		holds, err := chromedp.Run(ctx, chromedp.Evaluate[bool](expression))
+		if err == nil && !holds {
+			err = errors.New("it is false")
+		}
+		return err
+	}))
 }
 
 // emulate sets the preferred color scheme, and whether pages may run scripts.

@@ -7,7 +7,10 @@ import "./refresh.js";
 // stopped the request, so the form is blocked only for as long as a request can take.
 const longestRequest = 12000;
 let submittedAt = -Infinity;
-addEventListener("pageshow", () => { submittedAt = -Infinity; });
+// A form that Back brings from the browser's cache after it was submitted has an old version, or a used token accessor.
+addEventListener("pageshow", event => {
+	if (event.persisted && submittedAt > -Infinity) location.reload();
+});
 for (const form of document.querySelectorAll("main form[method=post]")) {
 	form.addEventListener("submit", event => {
 		if (performance.now() - submittedAt < longestRequest) event.preventDefault();
