@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -110,6 +111,9 @@ func (v *request) showKeys(status int, view *keysView) error {
 		if view.Entry, err = v.agent.Get(v.ctx, view.Key, backend.GetOptions{}); err != nil {
 			return err
 		}
+	}
+	if seen := v.q.Get("seen"); view.Ask == "delete" && view.Entry != nil && seen != "" && seen != strconv.FormatUint(view.Entry.ModifyIndex, 10) {
+		view.Ask, view.Problem = "", modifiedKeyProblem // The prompt does not show the value.
 	}
 	view.formatValue()
 	if view.Key == "" && view.Ask == "delete" && view.Folder != "" {

@@ -13,6 +13,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
+const modifiedKeyProblem = "The key was modified after you opened it, so it was not deleted. This is its current value."
+
 func (v *request) delete(key string) error {
 	cas, err := strconv.ParseUint(v.r.PostFormValue("cas"), 10, 64)
 	if err != nil {
@@ -23,7 +25,7 @@ func (v *request) delete(key string) error {
 	}
 	err = v.agent.Delete(v.ctx, key, backend.DeleteOptions{If: backend.IfIndex(cas)})
 	if backend.CodeOf(err) == backend.Conflict {
-		return v.showKeys(http.StatusConflict, &keysView{Key: key, Problem: "The key was modified after you opened it, so it was not deleted. This is its current value."})
+		return v.showKeys(http.StatusConflict, &keysView{Key: key, Problem: modifiedKeyProblem})
 	}
 	if err != nil {
 		return err

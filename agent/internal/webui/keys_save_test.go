@@ -137,3 +137,18 @@ func TestSavingTwiceIsNoConflict(t *testing.T) {
 	}
 	require.Contains(t, b.get("/ui/keys?under=app/&starts=app/key", 200), `href="keys?key=app%2fkey`)
 }
+
+func TestDeleteSparesAVersionThatTheUserHasNotSeen(t *testing.T) {
+	b := open(t, three{})
+	prompt := func(page string) string {
+		return b.get(root+capture(t, `href="([^"]*)">Delete…`, page), 200)
+	}
+	b.put("k", "seen")
+	page := b.get("/ui/keys?key=k", 200)
+	b.put("k", "unseen")
+	page = prompt(page)
+	require.NotContains(t, page, "Delete key")
+	require.Contains(t, page, "unseen</textarea>")
+	b.submit(prompt(page), 200, nil, "do", "delete")
+	require.Nil(t, b.entry("k"))
+}
