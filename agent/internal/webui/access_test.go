@@ -279,6 +279,7 @@ func TestEditPolicy(t *testing.T) {
 	require.Equal(t, p.Rules, capture(t, `<pre>(.*?)</pre>`, form))
 	require.Equal(t, `operator = "read"`, capture(t, `\n(.*?)</textarea>`, form))
 	require.Contains(t, save(200, form), "Saved.")
+	require.Contains(t, save(200, form), "Saved.", "saving twice is no conflict")
 	stored, err := api.Policy(t.Context(), "app")
 	require.NoError(t, err)
 	require.Equal(t, []any{p.ID, `operator = "read"`, p.Datacenters}, []any{stored.ID, stored.Rules, stored.Datacenters})

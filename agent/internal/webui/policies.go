@@ -80,7 +80,7 @@ func (v *request) submitPolicies() error {
 	view := &policiesView{Form: &form}
 	switch {
 	case err == nil:
-		return v.redirect("policies?" + url.Values{"name": {form.Name}}.Encode() + "&saved")
+		return v.showSavedPolicy(form.Name)
 	case backend.CodeOf(err) == backend.Conflict:
 		return v.policyConflict(&form)
 	case backend.CodeOf(err) == backend.Unauthorized:
@@ -94,6 +94,10 @@ func (v *request) submitPolicies() error {
 	f := v.bareFrame("Policies", "policies")
 	f.Body = view
 	return v.render(statusOf(err), "policies", f)
+}
+
+func (v *request) showSavedPolicy(name string) error {
+	return v.redirect("policies?" + url.Values{"name": {name}}.Encode() + "&saved")
 }
 
 // savePolicy creates a policy, or replaces the version that the form names.
@@ -123,6 +127,9 @@ func (v *request) policyConflict(form *httpapi.Policy) error {
 	}
 	if view.Stored, err = v.agent.Policy(v.ctx, form.ID); err != nil {
 		return err
+	}
+	if now := view.Stored; now.Name == form.Name && now.Description == form.Description && now.Rules == form.Rules {
+		return v.showSavedPolicy(form.Name) // as after an unknown outcome
 	}
 	form.ModifyIndex, form.Datacenters = view.Stored.ModifyIndex, view.Stored.Datacenters
 	view.Problem = "The policy was modified after you opened it, so nothing was saved. Saving again replaces the current version."
