@@ -97,8 +97,9 @@ func revokedWhileTyping(t *testing.T, r *ring, b *browser) {
 	b.open(views["keys"])
 	b.fill("textarea", "typed")
 	b.click("Dark")
+	b.waitUntil(`performance.getEntriesByName(new URL(".", location).href).length > 0`) // only the header was refreshed
 	require.NoError(t, admin.DeleteToken(t.Context(), first.AccessorID))
-	b.waitText("This page is out of date.", "Your token is no longer valid.")
+	b.waitText("This page is out of date.", "Your token is no longer valid.", eval[string](b, "new Date(performance.timeOrigin).toLocaleTimeString()"))
 	b.press(403, "Save")
 
 	logInWith("payments") // It may not read the agent's status.

@@ -22,6 +22,15 @@ func TestOutage(t *testing.T) {
 	b := openBrowser(t, c.Members[0].HTTPAddr)
 	b.outage.Store(true)
 
+	b.open(views["ring"])
+	b.waitText("Key not found")
+	r := &ring{Cluster: c}
+	r.api, err = c.Members[0].Client()
+	require.NoError(t, err)
+	r.put(t, key, "new")
+	b.waitText("Open " + key)
+	b.waitNoText("Key not found")
+
 	b.open(views["members"])
 	b.waitText("Three members, all alive.")
 	b.do(chromedp.Focus(chromedp.CSS(`[aria-label="Web UI of lima"]`)))
@@ -44,6 +53,8 @@ func TestOutage(t *testing.T) {
 	b.navigate(503, chromedp.Reload())
 	b.waitText("No quorum.", "unavailable")
 	b.press(200, "Ring")
+	b.open("/ui/?key=other")
+	b.waitText("Too few owners answer to tell whether the key exists.")
 
 	require.NoError(t, c.Members[0].Kill())
 	b.waitText(stale, "The agent does not answer.", "state unknown")

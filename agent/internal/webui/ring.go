@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // owner is one owner of a key, numbered in the order of the key's points.
@@ -23,6 +24,8 @@ type ringView struct {
 	*frame
 	Key    string
 	Exists bool
+	// Absent means that a majority of the owners has answered, and none of them has the key.
+	Absent bool
 	Owners []owner
 	// Former are the owners that the key will lose in the current ring change.
 	Former []owner
@@ -85,6 +88,8 @@ func (r *ringView) setOwners(found *ringadmin.Location) {
 		newest = max(newest, o.Index)
 		r.Exists = r.Exists || o.Live
 	}
+	answers := slices.DeleteFunc(slices.Clone(found.Owners), func(o ringadmin.OwnerCopy) bool { return o.Error != "" })
+	r.Absent = !r.Exists && len(answers) >= ring.Majority(len(found.Owners))
 	one := func(o *ringadmin.OwnerCopy, number int) owner {
 		own := owner{In: owns[o.ID], Number: number, Name: o.Name, Zone: o.Zone, Newest: o.Error == "" && o.Index == newest && newest > 0}
 		switch {

@@ -7,15 +7,18 @@ const requestTimeout = 15000;
 const banner = document.getElementById("stale");
 const liveParts = () => [...document.querySelectorAll("[data-live]")];
 // If only the header is live, the start page supplies it. That needs no quorum, and submits no form again.
-const source = document.querySelector("main [data-live]") ? location.href : "./";
+const isLive = Boolean(document.querySelector("main [data-live]"));
+const source = isLive ? location.href : "./";
+const loadedAt = new Date(performance.timeOrigin);
 let refreshedAt = new Date();
 let failure = "";
 let busy = false;
 
 function showAge() {
 	const stale = Boolean(failure) || Date.now() - refreshedAt > maxAge;
-	const today = refreshedAt.toDateString() === new Date().toDateString();
-	const since = today ? refreshedAt.toLocaleTimeString() : refreshedAt.toLocaleString();
+	const shown = isLive ? refreshedAt : loadedAt;
+	const today = shown.toDateString() === new Date().toDateString();
+	const since = today ? shown.toLocaleTimeString() : shown.toLocaleString();
 	setText(banner.querySelector("strong"), `This page is out of date. It shows the state of ${since}.`);
 	setText(banner.querySelector("span"), failure || "The agent has not answered yet.");
 	banner.hidden = !stale;
