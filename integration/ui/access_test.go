@@ -76,3 +76,24 @@ func access(t *testing.T, r *ring, b *browser) {
 	b.press(200, "Revoke token")
 	b.waitText("Two tokens.", "The token is revoked.")
 }
+
+// anonymous logs in from the pages that show only what the anonymous token may see.
+func anonymous(t *testing.T, r *ring, b *browser) {
+	admin, err := httpapi.NewClient(httpapi.ClientConfig{Addr: r.Members[0].HTTPAddr, Token: r.secret})
+	require.NoError(t, err)
+	defer admin.Close()
+	_, err = admin.PutPolicy(t.Context(), httpapi.Policy{Name: "status", Rules: `agent_prefix "" { policy = "read" }`})
+	require.NoError(t, err)
+	_, err = admin.ChangeToken(t.Context(), "00000000-0000-0000-0000-000000000002", httpapi.TokenRequest{Policies: []string{"status"}})
+	require.NoError(t, err)
+	for _, view := range []string{"Keys", "Sessions"} {
+		b.press(200, "Log out")
+		b.press(200, view)
+		b.waitText("This token cannot see any")
+		b.do(chromedp.Click(chromedp.Search(`//summary[.="Log in to see more"]`)))
+		b.onPhone("anonymous-"+view, func() {})
+		b.fill("input[name=token]", r.secret)
+		b.press(200, "Log in")
+		b.waitNoText("cannot see", "Log in")
+	}
+}

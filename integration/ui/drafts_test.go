@@ -39,6 +39,7 @@ func TestDrafts(t *testing.T) {
 	}{
 		{"another save", anotherSave}, {"reload of an answer", reloadOfAnAnswer}, {"deleted key", draftOfADeletedKey},
 		{"refused save", refusedSave}, {"back after a save", backAfterASave}, {"logout", logoutOfOneRing},
+		{"anonymous", anonymous},
 	} {
 		require.True(t, t.Run(one.name, func(t *testing.T) {
 			b.t = t
