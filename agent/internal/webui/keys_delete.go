@@ -25,7 +25,10 @@ func (v *request) delete(key string) error {
 	}
 	err = v.agent.Delete(v.ctx, key, backend.DeleteOptions{If: backend.IfIndex(cas)})
 	if backend.CodeOf(err) == backend.Conflict {
-		return v.showKeys(http.StatusConflict, &keysView{Key: key, Problem: modifiedKeyProblem})
+		var now *backend.Entry
+		if now, err = v.agent.Get(v.ctx, key, backend.GetOptions{}); now != nil { // Otherwise it is already gone.
+			return v.showKeys(http.StatusConflict, &keysView{Key: key, Entry: now, loaded: true, Problem: modifiedKeyProblem})
+		}
 	}
 	if err != nil {
 		return err

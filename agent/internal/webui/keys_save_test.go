@@ -149,6 +149,8 @@ func TestDeleteSparesAVersionThatTheUserHasNotSeen(t *testing.T) {
 	page = prompt(page)
 	require.NotContains(t, page, "Delete key")
 	require.Contains(t, page, "unseen</textarea>")
-	b.submit(prompt(page), 200, nil, "do", "delete")
+	page = prompt(page)
+	b.submit(page, 200, nil, "do", "delete")
 	require.Nil(t, b.entry("k"))
+	require.NotContains(t, b.submit(page, 200, nil, "do", "delete"), "not deleted", "deleting twice is no conflict")
 }
