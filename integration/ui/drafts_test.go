@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -135,7 +136,7 @@ func refusedSave(t *testing.T, r *ring, b *browser) {
 	b.press(200, "Save")
 }
 
-// backAfterASave returns to a form that the browser has kept in its cache.
+// backAfterASave returns to a form that has created a token, and creates another.
 func backAfterASave(t *testing.T, r *ring, b *browser) {
 	b.open("/ui/tokens?new")
 	for _, description := range []string{"one", "two"} {
@@ -146,6 +147,16 @@ func backAfterASave(t *testing.T, r *ring, b *browser) {
 		eval[bool](b, "history.back(), true")
 		b.waitUntil(`document.readyState === "complete" && document.querySelector("input[name=description]")?.value === ""`)
 	}
+
+	// Chromium does not cache a page that a form has left, so stand in for a browser that does.
+	const accessor = `document.querySelector("input[name=accessor]").value`
+	used := eval[string](b, accessor)
+	eval[bool](b, `document.querySelector("main form").dispatchEvent(new Event("submit"))`)
+	b.navigate(200, func(ctx context.Context, target *chromedp.Target) (none chromedp.Void, err error) {
+		_, err = chromedp.Evaluate[bool](`dispatchEvent(new PageTransitionEvent("pageshow", { persisted: true }))`)(ctx, target)
+		return none, err
+	})
+	require.NotEqual(t, used, eval[string](b, accessor))
 }
 
 func logoutOfOneRing(t *testing.T, r *ring, b *browser) {
