@@ -40,8 +40,12 @@ type purgeEnv struct {
 }
 
 func (h purgeEnv) Keys(after string) (keys []string, last string, more bool, err error) {
+	clearing := h.st.Placement.Configuration().Clearing()
 	page, err := h.reconfigurer.core.Store.Skim(h.reconfigurer.core.Context(), store.SkimOptions{After: after, Limit: purgePageSize, Internal: true, Heads: true}, func(row *store.Row) error {
-		if key := string(row.Key); key != core.VoteKey {
+		key := string(row.Key)
+		// A restore leaves a tombstone for each key that it has deleted, and loading them all would hold it up.
+		cleared := clearing && row.IsTombstone() && !row.Tagged && h.st.Placement.Owns(h.reconfigurer.core.ID, key)
+		if key != core.VoteKey && !cleared {
 			keys = append(keys, key)
 		}
 		return nil
