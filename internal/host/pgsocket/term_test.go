@@ -215,10 +215,12 @@ func TestFailedWriteCannotLandLater(t *testing.T) {
 func TestUndecidedWriteEndsTheTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := newScriptedRing(t)
-		ring.put = func(func() error) error { return errLost }
+		sent := 0
+		ring.put = func(func() error) error { sent++; return errLost }
 		s := startActive(t, ring, hostsql.Vault)
 		ring.fenceless.Store(true)
 		require.ErrorContains(t, s.Put(t.Context(), "key", nil), context.Canceled.Error())
+		require.Equal(t, 1, sent, "a write that may still take effect is not repeated")
 		require.Equal(t, ringadmin.HostConnected, s.agent.state())
 	})
 }
