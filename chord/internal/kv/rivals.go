@@ -27,6 +27,9 @@ const (
 	arbiterKey = "arbiter"
 	// contendedFor is how long a key counts as contended after two members have written it.
 	contendedFor = 2 * time.Second
+	// suspectedFor is how long it does after a lost vote, unless the arbiter confirms a rival. The cause may also have been
+	// a snapshot, during which members refuse all votes.
+	suspectedFor = 100 * time.Millisecond
 	// turnLease is how long a transaction keeps its turn. One that needs longer probably waits for another of its keys.
 	turnLease = time.Second
 	// minShared bounds the queue of transactions without turns: all that a member admits fit into a few votes.
@@ -121,7 +124,7 @@ func (s *Service) runOrYield(ctx context.Context, pass *admission.Pass, ops []ba
 	}
 	res, err := s.run(ctx, yielding{r, true}, ops)
 	if errors.Is(err, errContended) {
-		s.contention.mark(s.core.Uptime(), keys)
+		s.contention.mark(s.core.Uptime()+suspectedFor, keys)
 	}
 	return res, err
 }
@@ -210,12 +213,13 @@ func (c *contention) any(now time.Duration, keys []string) bool {
 	})
 }
 
-func (c *contention) mark(now time.Duration, keys []string) {
+// mark makes keys count as contended until at least the given time.
+func (c *contention) mark(until time.Duration, keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range keys {
 		k, _ := c.slot(key, true)
-		k.until = now + contendedFor
+		k.until = max(k.until, until)
 	}
 }
 
