@@ -25,7 +25,8 @@ type errorView struct {
 // fail renders the error page for a failed view or change.
 func (v *request) fail(err error) {
 	t := explain(err)
-	if t.Kept = v.unsaved; t.Login {
+	t.Kept = v.unsaved
+	if t.Login {
 		switch {
 		case v.r.URL.Path == root+"login":
 			t.What, t.Why = loginTitle, "The token was not accepted. "+t.Why

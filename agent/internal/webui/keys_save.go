@@ -98,7 +98,8 @@ func (v *request) conflict(d *draft, opts backend.PutOptions) error {
 		return v.showSaved(d) // as after a double click
 	}
 	rebased, stored := *d, ""
-	if rebased.Version = "0"; now != nil {
+	rebased.Version = "0"
+	if now != nil {
 		rebased.Version, stored = strconv.FormatUint(now.ModifyIndex, 10), readable(now.Value)
 	}
 	view := &keysView{Key: d.Key, Draft: &rebased, Entry: now, loaded: true}

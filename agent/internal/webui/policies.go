@@ -43,7 +43,8 @@ func (v *request) policies() error {
 		if view.Policy, err = v.agent.Policy(v.ctx, name); err != nil {
 			return err
 		}
-		if view.Saved = v.q.Has("saved"); v.q.Has("edit") && !isBuiltIn(view.Policy.ID) {
+		view.Saved = v.q.Has("saved")
+		if v.q.Has("edit") && !isBuiltIn(view.Policy.ID) {
 			view.Form = view.Policy
 			break
 		}
@@ -102,7 +103,8 @@ func (v *request) showSavedPolicy(name string) error {
 
 // savePolicy creates a policy, or replaces the version that the form names.
 func (v *request) savePolicy(form *httpapi.Policy) (err error) {
-	if form.ID = v.r.PostFormValue("id"); form.ID == "" {
+	form.ID = v.r.PostFormValue("id")
+	if form.ID == "" {
 		_, err = v.agent.PutPolicy(v.ctx, *form)
 		return err
 	}
