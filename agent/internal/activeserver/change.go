@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -52,13 +53,9 @@ func changesNoData(op backend.TxnOp) bool {
 	case backend.VerbSet, backend.VerbCAS, backend.VerbDelete, backend.VerbDeleteCAS, backend.VerbDeleteTree:
 		return false
 	case backend.VerbLock, backend.VerbUnlock:
-		return isActiveLock(op.Key)
+		return ringkeys.IsHostLock(op.Key)
 	}
 	return true
-}
-
-func isActiveLock(key string) bool {
-	return key == hostkeys.ActiveLock || strings.HasSuffix(key, "/"+hostkeys.ActiveLock)
 }
 
 // clustersOf returns the prefixes under which a key would be a server's.

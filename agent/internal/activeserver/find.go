@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -22,7 +23,7 @@ type Terms map[string]string
 // Locks returns the keys of the locks, in order.
 func (t Terms) Locks() []string { return slices.Sorted(maps.Keys(t)) }
 
-// End makes the servers step down. Whichever becomes active next reads all keys anew.
+// End makes the servers step down. Whichever becomes active next reads all keys again.
 func (t Terms) End(ctx context.Context, agent *httpapi.Client) (err error) {
 	for _, session := range t {
 		err = errors.Join(err, agent.DestroySession(ctx, session))
@@ -111,7 +112,7 @@ func (s *search) readSession(ctx context.Context, id string) {
 		return
 	}
 	for _, item := range held.Items {
-		if isActiveLock(item.Name) && s.change.affects(item.Name) {
+		if ringkeys.IsHostLock(item.Name) && s.change.affects(item.Name) {
 			s.noteTerm(item.Name, id)
 		}
 	}
