@@ -7,7 +7,7 @@
 // compares it with the backend. The second pass writes the missing keys and, if requested, deletes keys
 // that are not in the source. Finally, everything is read back and verified.
 //
-// An import is idempotent and keeps no state between runs. A key that already exists with the same content
-// is skipped, so an interrupted import resumes when it is run again. The imports of Raft's directories wait for
-// each other; see move.go.
+// An import is idempotent. A key that already exists with the same content is skipped, so an interrupted import
+// resumes when it is run again. The imports of a move from Raft storage wait for each other, and note what they
+// write; see move.go and notes.go.
 package migrate

@@ -72,9 +72,10 @@ type Import struct {
 	extras []extraKey
 	// index is the Raft index of the directory that a move imports.
 	index uint64
-	// resumed is set if a move replaces the server's keys of an earlier import. foreign is then the policy for all other
-	// extra keys, and refusedForeign has those that it refuses.
+	// resumed is set if a move replaces the keys of earlier imports, which are noted in order. foreign is then the policy
+	// for all other extra keys, and refusedForeign has those that it refuses.
 	resumed        bool
+	noted          []nameHash
 	foreign        Others
 	refusedForeign Problems
 	// limit is MaxKeys, except in tests.
@@ -120,9 +121,9 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 
 func (m *Import) runAll(ctx context.Context, f format) (*ImportReport, error) {
 	if m.Format == VaultRaft { // A server that is waiting for the keyring must not find revoked tokens beside it.
-		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.deleteOthers, m.write, m.verify, m.checkNewest, m.unmark)
+		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.note, m.mark, m.deleteOthers, m.write, m.verify, m.checkNewest, m.unmark)
 	}
-	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
+	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.note, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
 
 // run prepares the source, and takes the steps in order.

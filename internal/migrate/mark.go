@@ -40,12 +40,15 @@ func (m *Import) resume(ctx context.Context) error {
 	}
 	m.Overwrite, m.resumed = true, true
 	m.Others, m.foreign = DeleteOthers, m.Others
-	return nil
+	return m.readNotes(ctx)
 }
+
+// needsMark reports whether the import leaves the storage of a server incomplete, for a while or until the move.
+func (m *Import) needsMark() bool { return m.copiesServer() && (m.Ahead || m.changes("")) }
 
 // mark sets the mark before the first change, unless there is one.
 func (m *Import) mark(ctx context.Context) error {
-	if !m.copiesServer() || !m.changes("") && !m.Ahead {
+	if !m.needsMark() {
 		return nil
 	}
 	key := m.Prefix + hostkeys.Migration
@@ -65,14 +68,23 @@ func (m *Import) unmark(ctx context.Context) error {
 	}
 	key := m.Prefix + hostkeys.Migration
 	mark, err := m.get(ctx, key)
-	if mark != nil && hostkeys.IsDestinationMark(mark.Value) {
-		_, err = withRetry(ctx, m.Timeout, func(ctx context.Context) (struct{}, error) {
-			return struct{}{}, m.Backend.Delete(ctx, key, backend.DeleteOptions{})
-		})
+	if err == nil {
+		err = m.deleteNotes(ctx)
+	}
+	if err == nil && mark != nil && hostkeys.IsDestinationMark(mark.Value) {
+		err = m.deleteOwn(ctx, key)
 	}
 	if err != nil {
 		m.report.Verified = false // The last line of the output must not look like success.
 		return fmt.Errorf("all keys were written, but %q still keeps servers from starting: %w; run it again", key, err)
 	}
 	return nil
+}
+
+// deleteOwn deletes the mark or a note.
+func (m *Import) deleteOwn(ctx context.Context, key string) error {
+	_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, m.Backend.Delete(ctx, key, backend.DeleteOptions{})
+	})
+	return err
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // Others is the policy for extra keys: keys that the backend has under the prefix but the source does not.
@@ -44,16 +43,16 @@ func (m *Import) scopeQuery() backend.ListQuery {
 // isExtra reports whether a key of the scope that is not in the source counts as extra. A Vault's storage-specific keys,
 // such as its HA lock, do not, and neither do the keys that the selection would leave out.
 func (m *Import) isExtra(key string) bool {
-	key = strings.TrimPrefix(key, m.Prefix)
-	if m.foreign == KeepOthers && !hostkeys.IsServerKey(key) {
+	if m.foreign == KeepOthers && !m.isFromEarlierImport(key) {
 		return false
 	}
+	key = strings.TrimPrefix(key, m.Prefix)
 	return m.selects(m.Strip+key) && !(m.from.vault && isStorageSpecific(key))
 }
 
 // noteExtra records an extra key that the first comparison has found.
 func (m *Import) noteExtra(it *backend.ListItem) error {
-	if m.foreign == RefuseOthers && !hostkeys.IsServerKey(strings.TrimPrefix(it.Name, m.Prefix)) {
+	if m.foreign == RefuseOthers && !m.isFromEarlierImport(it.Name) {
 		m.refusedForeign.add(it.Name, "not in the source")
 		return nil
 	}

@@ -83,11 +83,12 @@ func formatOf(name string) (format, error) {
 }
 
 // isStorageSpecific reports whether a Vault key belongs to the old storage and must not be migrated: the HA
-// locks, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
+// locks, the marker and notes of a running migration, and chunks of large Raft messages. Vault's own migration also
 // skips its lock and the marker.
 func isStorageSpecific(key string) bool {
 	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration ||
-		strings.HasPrefix(key, hostkeys.MoveLocks) || strings.HasPrefix(key, hostkeys.RaftChunks)
+		strings.HasPrefix(key, hostkeys.MoveLocks) || strings.HasPrefix(key, hostkeys.MoveNotes) ||
+		strings.HasPrefix(key, hostkeys.RaftChunks)
 }
 
 // input is the file or directory at path or, if content is not nil, the bytes that it returns.

@@ -36,6 +36,8 @@ const (
 	Migration = "core/migration"
 	// MoveLocks is our own folder. The imports of Raft directories hold its keys.
 	MoveLocks = "core/move-locks/"
+	// MoveNotes is our own folder too. Until a move has finished, it says which keys its imports have written.
+	MoveNotes = "core/move-notes/"
 	// LastKey sorts last among the keys that every initialized storage has, so it ends a migration.
 	LastKey = "sys/token/salt"
 	// Namespaces holds the keys of all namespaces but the root.
@@ -44,8 +46,8 @@ const (
 	RaftChunks = "raftchunking/"
 )
 
-// serverFolders hold the keys of Vault and OpenBao.
-var serverFolders = []string{"audit/", "auth/", Core, "logical/", Namespaces, "sys/"}
+// serverFolders hold the keys of Vault and OpenBao. Any release may add one, as OpenBao 2.6 did with the last.
+var serverFolders = []string{"audit/", "auth/", Core, "logical/", Namespaces, "sys/", "workflows/"}
 
 // Commands recognize an active server on Vault's storage "consul" by its default path and the name of its sessions.
 const (
