@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/valuelimit"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // MaxKeys bounds the number of keys in one import. Each key needs its own length plus 64 bytes of memory.
@@ -53,6 +54,8 @@ type Import struct {
 	Waiting func(v *Move, isComplete bool)
 	// DryRun writes nothing.
 	DryRun bool
+	// Compare writes nothing either, and fails unless the backend has exactly the keys of the source.
+	Compare bool
 	// Timeout is the timeout for one write or one page.
 	Timeout time.Duration
 	// Show, if not nil, receives progress updates from a single goroutine.
@@ -60,6 +63,8 @@ type Import struct {
 	// Confirm, if not nil, is called once before the first change, and cancels the import by returning an error.
 	// changes reports whether a key under a prefix is about to be written or deleted.
 	Confirm func(ctx context.Context, changes func(prefix string) bool) error
+	// CheckServer, if not nil, is called once a Vault's keys have been read, and cancels the import by returning an error.
+	CheckServer func(context.Context, hostkeys.Traits) error
 	// Filtered, if not nil, reports whether the backend's listings may have left out keys that may not be read.
 	Filtered func() bool
 
@@ -109,6 +114,7 @@ func (it *item) action() Action {
 // Run performs the import. The report is never nil. If there are problems with keys, the report lists them
 // and the error gives their number. Run can be repeated after any error.
 func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
+	m.DryRun = m.DryRun || m.Compare
 	f, err := formatOf(m.Format)
 	if err != nil {
 		return &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}, err
@@ -120,10 +126,14 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 }
 
 func (m *Import) runAll(ctx context.Context, f format) (*ImportReport, error) {
-	if m.Format == VaultRaft { // A server that is waiting for the keyring must not find revoked tokens beside it.
-		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.note, m.mark, m.deleteOthers, m.write, m.verify, m.checkNewest, m.unmark)
+	if m.Compare {
+		return m.run(ctx, f, m.read, m.checkServer, m.requireEqual)
 	}
-	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.note, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
+	if m.Format == VaultRaft { // A server that is waiting for the keyring must not find revoked tokens beside it.
+		return m.run(ctx, f, m.resume, m.read, m.checkServer, m.plan, m.confirm,
+			m.note, m.mark, m.deleteOthers, m.write, m.verify, m.checkNewest, m.unmark)
+	}
+	return m.run(ctx, f, m.resume, m.read, m.checkServer, m.plan, m.confirm, m.note, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
 
 // run prepares the source, and takes the steps in order.
@@ -245,6 +255,18 @@ func (m *Import) refuse(entry *Entry, err error) {
 		what = e.Message
 	}
 	m.report.Refused.addAt(entry.line, entry.Key, what)
+}
+
+// checkServer calls CheckServer.
+func (m *Import) checkServer(ctx context.Context) error {
+	if m.CheckServer == nil || !m.from.vault {
+		return nil
+	}
+	var traits hostkeys.Traits
+	for i := range m.items {
+		traits.Add(strings.TrimPrefix(m.items[i].key, m.Prefix))
+	}
+	return m.CheckServer(ctx, traits)
 }
 
 // plan compares the source with the backend.

@@ -49,6 +49,9 @@ const (
 // serverFolders hold the keys of Vault and OpenBao. Any release may add one, as OpenBao 2.6 did with the last.
 var serverFolders = []string{"audit/", "auth/", Core, "logical/", Namespaces, "sys/", "workflows/"}
 
+// SettingsAPI is the path at which a server's API shows its configuration.
+const SettingsAPI = "sys/config/state/sanitized"
+
 // Commands recognize an active server on Vault's storage "consul" by its default path and the name of its sessions.
 const (
 	ConsulPrefix      = "vault/"
