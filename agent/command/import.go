@@ -10,9 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/command/internal/baoconf"
 	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
 
@@ -44,7 +46,11 @@ To move from Raft storage, stop all servers, and import vault-raft on all of the
 same time. Only the newest directory has all acknowledged writes, so the commands wait for
 each other, and import that one. They only read the directories. To shorten the outage,
 first import a snapshot with -ahead, while the servers still run. The move then writes only
-what has changed.
+what has changed. After a migration back to Raft, -compare verifies the new directory.
+
+OpenBao's data is also checked against its settings, because some of them invalidate tokens
+or seal namespaces on another storage. For a snapshot, the command asks the server at
+BAO_ADDR or VAULT_ADDR with bao read. Otherwise it reads /etc/openbao/openbao.hcl.
 
 With - as PATH, any format but a directory is read from standard input and buffered
 as by snapshot restore.
@@ -71,6 +77,12 @@ as by snapshot restore.
 	ahead := c.flags.Bool("ahead", false, "Prepare a move with vault-raft, and let no server start on the ring until that has finished")
 	missing := c.flags.Uint("missing", 0, "With vault-raft, finish the move without this `NUMBER` of servers, which are dead or out of reach")
 	dryRun := c.flags.Bool("dry-run", false, "Validate and compare, but write nothing")
+	compare := c.flags.Bool("compare", false, "Write nothing, and fail unless the ring has exactly the keys of PATH under -prefix")
+	var serverConfigs []string
+	c.flags.Func("server-config", "Take OpenBao's settings from this configuration `FILE`\nMay be repeated", func(file string) error {
+		serverConfigs = append(serverConfigs, file)
+		return nil
+	})
 	yes := c.flags.Bool("yes", false, yesUsage)
 	c.run = func(ctx context.Context, args []string) error {
 		if err := checkFormat(args[0], migrate.Readable()); err != nil {
@@ -84,6 +96,17 @@ as by snapshot restore.
 		}
 		if (*ahead || args[0] == migrate.VaultRaft) && len(c.given("only", "exclude")) > 0 {
 			return usagef("a move copies the whole storage of a server, so it takes neither -only nor -exclude")
+		}
+		if *compare && len(c.given("overwrite", "others", "ahead", "missing", "dry-run")) > 0 {
+			return usagef("-compare writes nothing, so it takes none of -overwrite, -others, -ahead, -missing and -dry-run")
+		}
+		check := openBaoCheck{streams: s, format: args[0], isLeaving: *compare}
+		if len(serverConfigs) > 0 {
+			var err error
+			check.given, err = baoconf.Read(serverConfigs...)
+			if err != nil {
+				return fmt.Errorf("-server-config: %w", err)
+			}
 		}
 		path, piped := args[1], &spool{}
 		if path == standardStream {
@@ -100,6 +123,10 @@ as by snapshot restore.
 				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 				Filtered: filteredAt(agent), Ahead: *ahead, Missing: int(*missing), AcceptMinority: *yes, Waiting: a.showWaiting(),
+				Compare: *compare,
+			}
+			m.CheckServer = func(ctx context.Context, data hostkeys.Traits) error {
+				return errors.Join(p.end(), check.run(ctx, data))
 			}
 			guard := a.newHostGuard(agent, *yes)
 			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
@@ -113,7 +140,7 @@ as by snapshot restore.
 				err = cleared
 			}
 			reloaded := guard.endTerms(ctx)
-			if printed := a.printImported(moved, err == nil); err == nil {
+			if printed := a.printImported(moved, err == nil, *compare); err == nil {
 				err = printed
 			}
 			if err == nil && *ahead && !*dryRun {
@@ -151,7 +178,7 @@ func checkFormat(format string, allowed []string) error {
 
 // printImported prints the keys that an import rejected and, if all is set because the import completed, a
 // summary.
-func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
+func (a *clientFlags) printImported(m *migrate.ImportReport, all, isComparison bool) error {
 	if a.json {
 		return printJSON(a.stdout, m)
 	}
@@ -163,6 +190,10 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	}
 	if !all {
 		return a.printPartlyImported(m)
+	}
+	if isComparison {
+		_, err := fmt.Fprintf(a.stdout, "verified: %s equals the ring, with %s and SHA-256 %s\n", m.Path, count(m.Keys, "key"), m.SHA256)
+		return err
 	}
 	if m.Move != nil {
 		return a.printMove(m)

@@ -18,6 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/install"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
@@ -32,6 +33,7 @@ this binary, the agent's user and the package's units.
 It prints the storage stanza for Vault or OpenBao, and never edits or restarts the
 server. Nor does it restart an agent that has a ring, which only reloads its certificates.
 If other files have changed, it says that a restart is due, until that has happened.
+It stops if OpenBao's configuration shows that a move from Raft would invalidate tokens.
 
 Running it again is safe. It changes nothing if the bundle is for another machine or
 ring, comes from an outdated copy of init's directory, or if you have edited one of its files.`
@@ -72,12 +74,20 @@ func newSetup(s *streams) *command {
 		if plan.Refusal != nil {
 			return fmt.Errorf("nothing was changed: %w", plan.Refusal)
 		}
+		host := bundle.Hosts[b.Host]
+		release := serverRelease(ctx, host)
+		if b.Host == "openbao" {
+			err = checkTokensSurvive(host.Config, release)
+			if err != nil {
+				return fmt.Errorf("nothing was changed: %w", err)
+			}
+		}
 		if !*dryRun {
 			if err := s.install(ctx, machine, plan); err != nil {
 				return err
 			}
 		}
-		return printStanza(ctx, s.stdout, b, plan.First)
+		return printStanza(s.stdout, b, release, plan.First)
 	}
 	return c
 }
@@ -205,25 +215,25 @@ func agentLog(ctx context.Context, since time.Time) string {
 	return string(log) + "The whole log is in: journalctl -u chord-plugin"
 }
 
-// serverVersion returns what the installed server says about its version, or nothing.
-func serverVersion(ctx context.Context, host bundle.Host) string {
+// serverRelease returns the release of the installed server, which may be unknown.
+func serverRelease(ctx context.Context, host bundle.Host) hostkeys.Release {
 	if host.Program == "" {
-		return ""
+		return hostkeys.Release{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	version, _ := exec.CommandContext(ctx, host.Program, "version").Output() // The server may be in a container.
-	return string(version)
+	return bundle.ReleaseIn(string(version))
 }
 
 // printStanza prints what the server's configuration needs, if the bundle is for one.
-func printStanza(ctx context.Context, out io.Writer, b *bundle.Bundle, first bool) error {
+func printStanza(out io.Writer, b *bundle.Bundle, release hostkeys.Release, first bool) error {
 	host, ok := bundle.Hosts[b.Host]
 	if !ok {
 		return nil
 	}
 	var indented strings.Builder
-	for line := range strings.Lines(host.Stanza(serverVersion(ctx, host))) {
+	for line := range strings.Lines(host.Stanza(release)) {
 		indented.WriteString(strings.TrimRight("    "+line, " \n") + "\n")
 	}
 	advice := ""

@@ -10,8 +10,7 @@ server:
     raft: {enabled: false}
     # The listener is the chart's default, without TLS. Add your certificate and your seal here.
     config: |
-      ui                    = true
-      disable_standby_reads = true
+      ui = true
 
       listener "tcp" {
         tls_disable     = 1

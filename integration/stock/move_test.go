@@ -40,6 +40,7 @@ func TestOperatorMigrate(t *testing.T) {
 
 	after, dir := r.newRaftServer()
 	r.migrate(storage.Block("storage_source", socket), raftBlock("storage_destination", dir))
+	r.command("import", "vault-raft", "-compare", dir)
 	after.takeOver(during)
 	after.write()
 	after.verify()

@@ -1,6 +1,10 @@
 package bundle
 
-import "fmt"
+import (
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+)
 
 // A Host describes the official package of a server that stores its data in the ring.
 type Host struct {
@@ -28,25 +32,26 @@ const (
   ha_enabled           = "true"
   max_idle_connections = 128
 }
-` + noStandbyReads
+`
 	// OpenBao before 2.3 has pgx 4, which would use idle connections that have died with a restarted agent.
 	oldOpenBaoStanza = `storage "postgresql" {
   connection_url = "host=` + SocketDir + `"
   ha_enabled     = "true"
 }
-` + noStandbyReads
-	noStandbyReads = "\ndisable_standby_reads = true\n"
+`
 )
 
-// Stanza returns what replaces the storage stanza in Config. version is the output of the Program's command version,
-// or empty if that is unknown.
-func (h Host) Stanza(version string) string {
-	if h.Product == "Vault" {
+// ReleaseIn returns the release in the output of a Program's command version, which may be empty.
+func ReleaseIn(version string) hostkeys.Release {
+	return hostkeys.ParseRelease(strings.TrimPrefix(version, "OpenBao v"))
+}
+
+// Stanza returns what replaces the storage stanza in Config. An unknown release gets the stanza that suits all.
+func (h Host) Stanza(r hostkeys.Release) string {
+	switch {
+	case h.Product == "Vault":
 		return vaultStanza
-	}
-	var major, minor int
-	_, _ = fmt.Sscanf(version, "OpenBao v%d.%d", &major, &minor) // An unknown version gets the stanza that suits all.
-	if major > 2 || major == 2 && minor >= 3 {
+	case r.AtLeast(2, 3):
 		return openBaoStanza
 	}
 	return oldOpenBaoStanza

@@ -21,9 +21,9 @@ func TestStanzaKeepsIdleConnectionsOnlyWhereThatIsSafe(t *testing.T) {
 		{"openbao", "", "postgresql", false},
 		{"openbao", "permission denied", "postgresql", false},
 	} {
-		stanza := Hosts[test.host].Stanza(test.version)
+		stanza := Hosts[test.host].Stanza(ReleaseIn(test.version))
 		require.Contains(t, stanza, `storage "`+test.storage+`" {`, test)
 		require.Equal(t, test.keepsIdle, strings.Contains(stanza, "max_idle_connections"), test)
-		require.Equal(t, test.host == "openbao", strings.Contains(stanza, "disable_standby_reads = true"), test)
+		require.NotContains(t, stanza, "disable_standby_reads", "a failover would seal namespaces")
 	}
 }

@@ -46,7 +46,7 @@ var libraryUsers = map[string][]string{
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate", "internal/migrate/migratetest"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/posener/complete":         {"agent/command"},
-	"github.com/hashicorp/hcl":            {"agent/command/internal/throwaway", "httpapi/internal/acl", "agent/internal/agent", "internal/format/conftext"},
+	"github.com/hashicorp/hcl":            {"agent/command/internal/baoconf", "agent/command/internal/throwaway", "httpapi/internal/acl", "agent/internal/agent", "internal/format/conftext"},
 	"github.com/anishathalye/porcupine":   {"backend/backendtest", "chord/internal/sim/linearize", "chord/internal/sim/ringsim", "chord/internal/sim/txnsim", "integration", "internal/harness/judge"},
 	"github.com/prometheus/client_golang": {"agent/internal/agent"},
 }
