@@ -26,6 +26,7 @@
 //	bootstrap   the first configuration: bootstrap a ring, join one, or rejoin after a restart
 //	snapshot    consistent cuts and restores
 //	health      health checks and status; its loop also triggers the measurements of disk and lag
+//	standbyread the reads of standby servers, on their way to another node
 //
 // A component reaches one that is listed after it only through the hooks that [Open] sets: core.Hooks and
 // replica.Hooks.

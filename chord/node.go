@@ -19,6 +19,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
+	"github.com/chord-plugin/chord-plugin/chord/internal/standbyread"
 	"github.com/chord-plugin/chord-plugin/chord/internal/watch"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -43,6 +44,7 @@ type Node struct {
 	bootstrap  *bootstrap.Bootstrapper
 	health     *health.Monitor
 	snapshot   *snapshot.Snapshotter
+	relay      *standbyread.Relay
 }
 
 // Open starts a node. It returns once the node listens and gossips. The node serves once it has a
@@ -114,6 +116,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 		RingName: cfg.RingName,
 	})
 	n.snapshot = snapshot.New(c, n.replica, n.list, n.fencing, n.membership, n.health)
+	n.relay = standbyread.New(c, cfg.standbyAnswer)
 	n.replica.SetHooks(replica.Hooks{OnReady: n.fencing.OnReady, OnBehind: n.membership.OnBehind, Scan: n.list.ScanRange})
 }
 
@@ -154,6 +157,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 	n.bootstrap.RegisterHandlers()
 	n.snapshot.RegisterHandlers()
 	n.health.RegisterHandlers()
+	n.relay.RegisterHandlers()
 	c.Mesh.Repeatable(core.RepeatableCalls...)
 
 	c.Gossip, err = gossip.New(gossip.Config{

@@ -29,6 +29,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
 	"github.com/chord-plugin/chord-plugin/chord/internal/watch"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/wiretest"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -182,6 +183,7 @@ var goldenCalls = []goldenCall{
 	pinCall[[]byte, []byte](core.CallProbe, "probe"),
 	pinCall[replica.ExcuseRequest, struct{}](core.CallExcuse, "excuse"),
 	pinCall[struct{}, bootstrap.MissingReply](core.CallMissing, "missing"),
+	pinCall[extension.StandbyRead, extension.StandbyReply](core.CallStandbyRead, "standby-read"),
 }
 
 func TestWireCalls(t *testing.T) {

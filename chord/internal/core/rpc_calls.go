@@ -52,6 +52,7 @@ const (
 	CallTxn
 	CallExcuse
 	CallMissing
+	CallStandbyRead
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

@@ -37,6 +37,7 @@ var components = []component{
 	{"core", "Core"}, {"replica", "Replica"}, {"list", "Lister"}, {"fencing", "Fencer"},
 	{"repair", "Repairer"}, {"kv", "Service"}, {"feed", "Feed"}, {"watch", "Watcher"}, {"gc", "Collector"},
 	{"membership", "Reconfigurer"}, {"bootstrap", "Bootstrapper"}, {"health", "Monitor"}, {"snapshot", "Snapshotter"},
+	{"standbyread", "Relay"},
 }
 
 // belowComponents are the packages of this module that any component may import. An entry that ends with a
