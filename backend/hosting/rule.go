@@ -15,6 +15,8 @@ const (
 	orderTables
 	// fenceReversal: a late reversal overwrites what a successor has written.
 	fenceReversal
+	// revertWithLock: it undoes a write that a standby has read while no server was active.
+	revertWithLock
 	// retryReversal: an overloaded ring turns each abandoned write into a failover.
 	retryReversal
 	// checkReversal: the host goes on without a write whose reversal has failed.

@@ -5,13 +5,14 @@ package hosting
 import "github.com/chord-plugin/chord-plugin/internal/base/mutation"
 
 var ruleNames = [...]string{
-	revertMissed:  "revert-missed",
-	deposeMissed:  "depose-missed",
-	orderTables:   "order-tables",
-	fenceReversal: "fence-reversal",
-	retryReversal: "retry-reversal",
-	checkReversal: "check-reversal",
-	keepView:      "keep-view",
+	revertMissed:   "revert-missed",
+	deposeMissed:   "depose-missed",
+	orderTables:    "order-tables",
+	fenceReversal:  "fence-reversal",
+	revertWithLock: "revert-with-lock",
+	retryReversal:  "retry-reversal",
+	checkReversal:  "check-reversal",
+	keepView:       "keep-view",
 
 	keepShared:     "keep-shared",
 	keepRevocation: "keep-revocation",
