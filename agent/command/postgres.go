@@ -22,7 +22,7 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 	}
 	mirrorInHeap.Store(int64(c.PostgresMirrorMemory()))
 	cfg := pgsocket.Config{
-		Node: n.ForHost(), Agent: c.Name(), Prefix: c.PostgresPrefix(),
+		Node: n.ForHost(), Relay: n, Agent: c.Name(), Prefix: c.PostgresPrefix(),
 		MaxConns: n.PostgresConns(), IsIndispensable: n.IsIndispensable, Log: logger.Named("postgres"),
 	}
 	timer, noTimer := deadman.New()

@@ -226,9 +226,12 @@ var (
 	ServerPluginTransactions = define("server_plugin_transactions", warning, "hosts/socket.md#openbaos-external-plugins",
 		"OpenBao drops the transactions of an external plugin, whose requests then fail.",
 		"Upgrade OpenBao to 2.7.2 or newer.")
-	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#configure",
-		"The server on postgres_socket serves reads while it is not active.",
-		"Set disable_standby_reads = true, and restart it.")
+	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#reads-at-standby-servers",
+		"The agent of a standby server cannot read through the active server's agent, so the server forwards all requests.",
+		"Upgrade that agent, or repair the network between the two.")
+	ServerSealsNamespaces = define("server_seals_namespaces", warning, "hosts/socket.md#reads-at-standby-servers",
+		"A standby server serves no reads, so a failover to it would seal the namespaces that have their own seal.",
+		"Upgrade OpenBao to 2.7 or newer, and remove disable_standby_reads from its configuration.")
 	ServerAbsent = define("server_absent", problem, "",
 		"No server is connected to postgres_socket, although its cluster has an active one.",
 		"Start the server on this machine, and check that its storage stanza names the socket. If it has none, remove the postgres settings.")

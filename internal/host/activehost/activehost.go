@@ -3,8 +3,10 @@
 package activehost
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -19,10 +21,18 @@ const (
 	maxPrefixes = 16
 )
 
-// A Ring is the part of a node that this package needs.
-type Ring interface {
+// ErrEnding is the error of Holder for a lock whose session has ended, but has yet to release it.
+var ErrEnding = errors.New("the active server's session has just ended")
+
+// Locks is the part of a node that tells who holds a lock.
+type Locks interface {
 	Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error)
 	Session(ctx context.Context, id string) (*backend.Session, error)
+}
+
+// A Ring is the part of a node that this package needs.
+type Ring interface {
+	Locks
 	JobState(ctx context.Context, job string) (*backend.Entry, error)
 	SwapJobState(ctx context.Context, job string, state []byte, index uint64) error
 }
@@ -98,7 +108,7 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]ringadmin.HostCl
 		cluster := ringadmin.HostCluster{Prefix: prefix, Active: lock.Session != ""}
 		if cluster.Active {
 			holder, err := labelOf(ctx, ring, lock.Session)
-			if err != nil {
+			if err != nil && !errors.Is(err, ErrEnding) {
 				return nil, err
 			}
 			cluster.Agent, cluster.Product = holder.Agent, holder.Product
@@ -108,13 +118,24 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]ringadmin.HostCl
 	return clusters, nil
 }
 
-// labelOf returns the label of a session. It is empty if the session has just ended, or belongs to a server that uses
-// the plugin or Consul's API.
-func labelOf(ctx context.Context, ring Ring, id string) (label, error) {
+// Holder returns the lock of a cluster, which may be nil, and the name of the agent that holds it for its server. The name
+// is empty if the lock is free, or if the active server uses the plugin or Consul's API.
+func Holder(ctx context.Context, ring Locks, prefix string) (lock *backend.Entry, agent string, err error) {
+	lock, err = ring.Get(ctx, prefix+hostkeys.ActiveLock, backend.GetOptions{})
+	if lock == nil || lock.Session == "" {
+		return lock, "", err
+	}
+	holder, err := labelOf(ctx, ring, lock.Session)
+	return lock, holder.Agent, err
+}
+
+// labelOf returns the label of a session. It is empty if the session belongs to a server that uses the plugin or Consul's API.
+func labelOf(ctx context.Context, ring Locks, id string) (label, error) {
 	var l label
 	session, err := ring.Session(ctx, id)
-	if session != nil {
-		_ = json.Unmarshal(session.Data, &l)
+	if session == nil {
+		return l, cmp.Or(err, ErrEnding)
 	}
-	return l, err
+	_ = json.Unmarshal(session.Data, &l)
+	return l, nil
 }

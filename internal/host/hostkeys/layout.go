@@ -82,6 +82,16 @@ func InAuditTable(key string) bool { return auditTable.MatchString(key) }
 // HasIdentities reports whether a key of an engine holds entities or groups.
 func HasIdentities(key string) bool { return identityKey.MatchString(key) }
 
+// InIdentities reports whether a key or folder of a cluster may belong to the entities and groups of a namespace.
+func InIdentities(key string) bool {
+	if !strings.Contains(key, "/"+Identities) {
+		return false
+	}
+	_, key = SplitNamespace(key)
+	mount, rest := SplitMount(key)
+	return mount != "" && strings.HasPrefix(rest, Identities)
+}
+
 // IsVersioned reports whether a key of an engine shows that to be kv version 2.
 func IsVersioned(key string) bool { return versionedKey.MatchString(key) }
 

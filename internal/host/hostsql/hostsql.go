@@ -4,8 +4,7 @@
 //
 // The tables have OpenBao's default names. Vault's begin with vault_ instead of openbao_.
 //
-// "Vault" stands for versions 1.14 to 2.0, and "OpenBao" for versions 2.1 to 2.7. "2.7" is the development branch as of
-// commit df6ce2ce, and the change to LogPosition in 2.7.1.
+// "Vault" stands for versions 1.14 to 2.2, and "OpenBao" for versions 2.1 to 2.7.
 package hostsql
 
 import (
@@ -103,8 +102,7 @@ const (
 	ifPrimary = ` ELSE pg_current_wal_lsn() END AS index ) AS value;`
 )
 
-// The active server sends one of these after each write, also with disable_standby_reads. A standby that serves reads
-// sends it until it has caught up with that position.
+// A server sends one of these with every successful response, and the active one also after each write.
 const (
 	// LogPosition comes from OpenBao 2.7.1 and later, and OldLogPosition from 2.7.0.
 	LogPosition    = ifReplica + `pg_last_wal_replay_lsn()` + ifPrimary

@@ -102,8 +102,11 @@ func (c *claim) diverge() {
 	}
 }
 
+// isWanted reports whether the host has yet to unlock. The claim may be nil.
+func (c *claim) isWanted() bool { return c != nil && c.wanted.Err() == nil }
+
 // servesDiverged reports whether the host has yet to step down after diverge. The claim may be nil.
-func (c *claim) servesDiverged() bool { return c != nil && c.diverged.Load() && c.wanted.Err() == nil }
+func (c *claim) servesDiverged() bool { return c.isWanted() && c.diverged.Load() }
 
 // pursue acquires the ring's lock, and keeps it for as long as the host wants it.
 func (h *host) pursue(c *claim) error {
@@ -124,6 +127,7 @@ func (h *host) pursue(c *claim) error {
 	if lost == nil {
 		return err
 	}
+	h.standby.replaceHolder() // The takeover waits for the reads in progress.
 	h.running.Go(c.followTakeover)
 	c.guard = h.startGuard(c, *h.longLock.Load())
 	h.hold(c, lost)

@@ -87,6 +87,8 @@ type conn struct {
 	// tx is nil outside a transaction.
 	tx      *hosting.Tx
 	txBegan time.Time
+	// standbyTx is zero outside a transaction.
+	standbyTx standbyTx
 	// txUsed is set by the first statement within the transaction, and txWrote by its first write.
 	txUsed, txWrote bool
 	// essential and appliedEarly are set if hostkeys.IsEssential and IsAppliedEarly are true of a key of the current write

@@ -32,5 +32,10 @@
 // nothing by itself, because it can cross the answer. Anything that reads the ring directly, such as a snapshot, can
 // see a write before it is reverted.
 //
+// # Standbys
+//
+// OpenBao's standbys serve reads, and must not see such a write. Their agents therefore read through the active
+// server's (standby.go and relay.go). OpenBao invalidates their caches itself, with the help of position.go.
+//
 // Package hostkeys names the keys that must not be reverted, and rule.go says what goes wrong without each rule.
 package pgsocket

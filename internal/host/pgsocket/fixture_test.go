@@ -73,9 +73,10 @@ func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net:
 // An agent is a Server that a test can restart under its host.
 type agent struct {
 	*Server
-	t    *testing.T
-	cfg  Config
-	stop func()
+	t     *testing.T
+	cfg   Config
+	relay *relay
+	stop  func()
 
 	mu       sync.Mutex
 	listener *pipeListener
@@ -84,7 +85,8 @@ type agent struct {
 }
 
 func startAgent(t *testing.T, ring Node) *agent {
-	a := &agent{t: t, cfg: Config{Node: ring, Agent: "a", Prefix: testPrefix, MaxConns: 32, Log: hclog.NewNullLogger()}}
+	a := &agent{t: t, relay: newRelay(t)}
+	a.cfg = Config{Node: ring, Agent: a.relay.name, Relay: a.relay, Prefix: testPrefix, MaxConns: 32, Log: hclog.NewNullLogger()}
 	a.start()
 	t.Cleanup(func() { a.stop() })
 	return a

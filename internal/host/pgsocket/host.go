@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -34,6 +35,10 @@ type host struct {
 	// aborted is set when a stopping agent no longer waits for the host to step down.
 	aborted atomic.Bool
 	plugins pluginDetector
+	// standby and reloads serve its reads while it is not active, and snapshots those of standbys while it is.
+	standby   standby
+	reloads   hosting.Reloads
+	snapshots snapshots
 
 	// s.mu guards the rest.
 
@@ -48,6 +53,8 @@ type host struct {
 	hungUp bool
 	// statements counts the statements that the host has sent.
 	statements uint64
+	// position is the last one that the host has got while it was not a standby.
+	position uint64
 	// hasLargerPool is set once the host has used and kept one connection while another was waiting for a lock.
 	hasLargerPool bool
 	// claims are indexed by the host's identities. term is the last one that has made it active, or nil.
@@ -67,7 +74,10 @@ func newHost(s *Server, pid int, started bool) (*host, error) {
 	h := &host{
 		s: s, pid: pid, neverActive: started,
 		conns: map[*conn]bool{}, answering: map[*conn]chan struct{}{}, claims: map[string]*claim{},
-		logs: map[string]bool{},
+		logs: map[string]bool{}, snapshots: snapshots{byID: map[uint64]snapshot{}},
+	}
+	if !started && holds(reloadAfterRestart) {
+		h.reloads.NoteOutage()
 	}
 	if err := h.openStore(); err != nil {
 		return nil, err
@@ -171,6 +181,19 @@ func (h *host) beginRead(key string) error {
 		return errDeposed
 	}
 	return nil
+}
+
+// mustReload reports whether the host, which is asking for the lock's holder, must be told that there is none. That
+// statement also shows ha_enabled.
+func (h *host) mustReload() bool {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	h.markClustered()
+	if h.product != hostsql.OpenBao || !h.reloads.Take() {
+		return false
+	}
+	h.s.cfg.Log.Info("the standby server may have missed a change, so it is made to load its state anew")
+	return true
 }
 
 // isStarved reports whether the host may be waiting for a free connection of its pool: all of them are in a transaction

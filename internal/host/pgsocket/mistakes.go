@@ -22,8 +22,6 @@ var (
 		"table and ha_table from its storage stanza")
 	withoutHA = problem.ServerWithoutHA.New("the server on postgres_socket runs without the lock. " +
 		`Set ha_enabled = "true" in its storage stanza, even if it is the only server, and restart it`)
-	standbyReads = problem.ServerStandbyReads.New("the server on postgres_socket serves reads as a standby. Each of them " +
-		"asks the ring, and can see a write that is then reverted. Set disable_standby_reads = true, and restart the server")
 	oldStanza = problem.ServerOldStanza.New(`Vault uses storage "postgresql", on which a client that times out can cause a ` +
 		`failover. Change the storage type to "cockroachdb", keep only connection_url and ha_enabled, and restart the server. ` +
 		"The servers can change one at a time")
@@ -182,18 +180,4 @@ func (s *Server) isDestinationSettled() bool {
 	}
 	used, err := hostkeys.HasServerData(ctx, keys.List)
 	return err == nil && !used
-}
-
-// noteLogPosition records a request for the log position. Without the lock, only a standby that serves reads asks.
-func (h *host) noteLogPosition() {
-	h.s.mu.Lock()
-	defer h.s.mu.Unlock()
-	h.markClustered()
-	mayBeActive := !h.neverActive && !h.wantsLock() // as before the agent's restart
-	if h.term != nil {
-		mayBeActive = h.term.wanted.Err() == nil
-	}
-	if !mayBeActive {
-		h.s.report(standbyReads)
-	}
 }

@@ -123,6 +123,7 @@ func TestUnknownQueryEndsNoTerm(t *testing.T) {
 	}
 }
 
+// A snapshot does not outlast the term in which it began.
 func TestConflictingReadOfAStandbyIsForwarded(t *testing.T) {
 	for name, read := range map[string]func(context.Context, *pghost.Tx) error{
 		"get":  func(ctx context.Context, tx *pghost.Tx) error { _, _, err := tx.Get(ctx, "b"); return err },
@@ -136,6 +137,7 @@ func TestConflictingReadOfAStandbyIsForwarded(t *testing.T) {
 			_, _, err = tx.Get(t.Context(), "a")
 			require.NoError(t, err)
 			require.NoError(t, active.Put(t.Context(), "a", nil))
+			evict(t, ring)
 			require.ErrorContains(t, read(t.Context(), tx), "please forward to the active node", name)
 		})
 	}
@@ -200,20 +202,6 @@ func TestOthersDoNotDisturbTheHost(t *testing.T) {
 	})
 }
 
-func TestOnlyAStandbysLogPositionWarns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ring := newRing(t)
-		active := startActive(t, ring, hostsql.OpenBao)
-		standby := startStandby(t, ring, hostsql.OpenBao)
-		for s, want := range map[*server][]string{active: nil, standby: {standbyReads.Message}} {
-			var position string
-			require.NoError(t, s.DB.QueryRowContext(t.Context(), hostsql.LogPosition).Scan(&position))
-			require.Regexp(t, `^[0-9A-F]+/[0-9A-F]+$`, position)
-			require.Equal(t, want, s.agent.warnings())
-		}
-	})
-}
-
 // The statements are spelled out, so that a mistake in package hostsql cannot hide here.
 func TestLogPositionOfEachOpenBao(t *testing.T) {
 	const statement = `SELECT value.index::varchar FROM ( SELECT CASE pg_is_in_recovery() WHEN true THEN %s()
@@ -224,7 +212,7 @@ func TestLogPositionOfEachOpenBao(t *testing.T) {
 			var position string
 			err := active.DB.QueryRowContext(t.Context(), fmt.Sprintf(statement, function)).Scan(&position)
 			require.NoError(t, err, version)
-			require.Equal(t, "0/1", position, version)
+			require.Regexp(t, `^[0-9A-F]{1,8}/[0-9A-F]{1,8}$`, position, version)
 		}
 		require.Empty(t, active.agent.problems())
 	})

@@ -100,6 +100,13 @@ var caughtBy = map[string]string{
 	"keep-rotation":            "TestAbandonedRootCredentialStays",
 	"keep-term-of-rotation":    "TestAbandonedRootCredentialStays",
 
+	"ask-holder":           "TestStandbyReadsNoWriteThatIsReverted",
+	"recheck-lock":         "TestStandbyNoticesTheFirstActiveServer",
+	"revert-with-lock":     "TestReversalEndsWithTheLock",
+	"relay-after-answer":   "TestStandbyReadsEveryAnsweredWrite",
+	"follow-told":          "TestStandbyFollowsTheActiveServerThatItIsTold",
+	"reload-after-restart": "TestStandbyReloadsAfterItsAgentsRestart",
+
 	"depose-abandoned": "TestAbandonedCockroachWriteEndsTheTerm",
 	"depose-canceled":  "TestAbandonedCockroachWriteEndsTheTerm",
 

@@ -131,6 +131,17 @@ const (
 	// keepTermOfRotation: a client that makes its secrets look like such an engine ends the term.
 	keepTermOfRotation
 
+	// askHolder: a standby caches a write that is then reverted.
+	askHolder
+	// recheckLock: so does one that believes that no server is active.
+	recheckLock
+	// relayAfterAnswer: a standby caches the old value of a key whose change has been announced.
+	relayAfterAnswer
+	// followTold: so does one that reads through the agent of a former active server.
+	followTold
+	// reloadAfterRestart: a standby keeps the identities that have changed while its agent was down.
+	reloadAfterRestart
+
 	// deposeAbandoned: a later Vault stops waiting for a write on storage "cockroachdb", and goes on without it.
 	deposeAbandoned
 	// deposeCanceled: so it does if it stops waiting just as the answer is sent.

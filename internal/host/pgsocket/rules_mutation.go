@@ -71,6 +71,12 @@ var ruleNames = [...]string{
 	keepRotation:          "keep-rotation",
 	keepTermOfRotation:    "keep-term-of-rotation",
 
+	askHolder:          "ask-holder",
+	recheckLock:        "recheck-lock",
+	relayAfterAnswer:   "relay-after-answer",
+	followTold:         "follow-told",
+	reloadAfterRestart: "reload-after-restart",
+
 	deposeAbandoned: "depose-abandoned",
 	deposeCanceled:  "depose-canceled",
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -34,6 +35,8 @@ type Config struct {
 	Node Node
 	// Agent is the name of the node, by which the status of all nodes identifies the host.
 	Agent string
+	// Relay connects the agents of the servers. It may be nil if there is only one server.
+	Relay extension.StandbyRelay
 	// Prefix precedes all of the host's keys in the ring.
 	Prefix string
 	// Stanza holds keys of hosting.New, such as mirror_memory and session_ttl.
@@ -85,6 +88,9 @@ func Serve(l net.Listener, cfg Config) (*Server, error) {
 	}
 	trial.closeStore()
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	if cfg.Relay != nil {
+		cfg.Relay.AnswerStandbys(s.answerStandby)
+	}
 	s.running.Go(s.accept)
 	return s, nil
 }
@@ -228,7 +234,7 @@ func (s *Server) Status() (status ringadmin.HostStatus, found []problem.Problem)
 	status = ringadmin.HostStatus{Socket: s.listener.Addr().String(), Prefix: s.cfg.Prefix, State: ringadmin.HostAbsent}
 	if h := s.host; h != nil {
 		status.State, status.Product, status.PID, status.Connections = h.state(), h.product, h.pid, len(h.conns)
-		found = slices.Concat(h.mirrorWarnings(), h.poolWarnings(), h.stanzaWarnings(), h.plugins.warnings())
+		found = slices.Concat(h.mirrorWarnings(), h.poolWarnings(), h.stanzaWarnings(), h.standbyWarnings(), h.plugins.warnings())
 	}
 	return status, append(found, s.mistakes.All()...)
 }

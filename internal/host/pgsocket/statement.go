@@ -3,13 +3,11 @@ package pgsocket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
@@ -151,21 +149,11 @@ func (c *conn) getKey(ctx context.Context, key string) (result, error) {
 		return selected(), nil
 	}
 	c.term.noteRead(key)
-	store := c.host.store
-	if err := c.host.beginRead(key); err != nil {
-		return result{}, err
+	reply, err := c.read(ctx, extension.StandbyRead{Key: key})
+	if err != nil || !reply.Found {
+		return selected(), err
 	}
-	var e *backend.Entry
-	var err error
-	if c.tx != nil {
-		e, err = c.tx.Get(ctx, key)
-	} else {
-		e, err = store.Get(ctx, key)
-	}
-	if e == nil {
-		return selected(), c.forwardConflict(store.IgnoreLongKey(key, err))
-	}
-	return selected(e.Value), c.host.checkUnseal(key)
+	return selected(reply.Value), c.host.checkUnseal(key)
 }
 
 func (c *conn) list(ctx context.Context, a args) (result, error) {
@@ -185,26 +173,11 @@ func (c *conn) list(ctx context.Context, a args) (result, error) {
 
 func (c *conn) names(ctx context.Context, prefix, after string, limit int) (names []string, _ error) {
 	defer func() { c.term.noteListing(prefix, after == "", len(names)) }()
-	if err := c.host.beginRead(prefix); err != nil {
+	reply, err := c.read(ctx, extension.StandbyRead{Key: prefix, List: true, After: after, Limit: limit})
+	if err != nil {
 		return nil, err
 	}
-	if c.tx == nil {
-		return c.host.store.List(ctx, prefix, after, limit)
-	}
-	r, err := c.tx.List(ctx, hosting.Query(prefix, after, limit))
-	if err != nil {
-		return nil, c.forwardConflict(c.host.store.IgnoreLongKey(prefix, err))
-	}
-	return hosting.Names(r, prefix), nil
-}
-
-// forwardConflict adds the words on which OpenBao hands a request to the active server, if a standby's read has conflicted.
-func (c *conn) forwardConflict(err error) error {
-	isActive := c.term != nil && c.term.wanted.Err() == nil
-	if isActive || backend.CodeOf(err) != backend.TxnConflict {
-		return err
-	}
-	return fmt.Errorf("%w; please forward to the active node", err)
+	return reply.Names, nil
 }
 
 func (c *conn) put(ctx context.Context, a args) (result, error) {
@@ -265,6 +238,9 @@ func (c *conn) commit(context.Context, args) (result, error) {
 	if c.tx == nil || !c.txWrote {
 		return r, nil
 	}
+	if c.standbyTx.isRelayed() { // The commit could not validate those reads.
+		return r, errRelayedWrite
+	}
 	return r, c.write(r, c.tx.Commit)
 }
 
@@ -278,7 +254,10 @@ func (c *conn) endTx() {
 	if c.tx != nil {
 		_ = c.tx.Rollback(c.ctx) // It has no effect in any case.
 	}
-	c.tx = nil
+	if c.standbyTx.id != 0 {
+		c.host.standby.noteEnded(c.standbyTx.id)
+	}
+	c.tx, c.standbyTx = nil, standbyTx{}
 	c.occupied.Store(false)
 }
 
@@ -303,20 +282,20 @@ func (c *conn) checkLock(_ context.Context, a args) (result, error) {
 
 func (c *conn) lockValue(_ context.Context, a args) (result, error) {
 	held, value, err := c.host.store.NewLock(a.text(0), "").Value()
-	if !held {
-		return selected(), err
+	if err != nil {
+		return result{}, err
 	}
-	return selected([]byte(value)), err
+	if a.text(0) == hostkeys.ActiveLock {
+		c.host.standby.noteTold(value)
+		held = held && !c.host.mustReload()
+	}
+	if !held {
+		return selected(), nil
+	}
+	return selected([]byte(value)), nil
 }
 
 func (c *conn) unlock(ctx context.Context, a args) (result, error) {
 	c.host.unlock(ctx, a.text(0))
 	return affected("DELETE", true), nil
-}
-
-// logPosition tells a standby that it is never behind the active server. That is true, because each of its reads asks
-// the ring, also in a transaction.
-func (c *conn) logPosition(context.Context, args) (result, error) {
-	c.host.noteLogPosition()
-	return selected([]byte("0/1")), nil
 }
