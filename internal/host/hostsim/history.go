@@ -46,6 +46,9 @@ type write struct {
 	abandoned bool
 	// adoptedIn is the first term whose view has shown the write, or whose commits have read it, or 0.
 	adoptedIn int64
+	// readBy is a standby that has read the write, and reverted is set once the storage has undone it.
+	readBy   string
+	reverted bool
 	// refusal is the error of a write that must have had no effect.
 	refusal error
 	// markSent ends unsent.
@@ -144,6 +147,15 @@ func (h *history) observe(found []finding) {
 	}
 }
 
+// observeAtStandby records what a standby has found, which it would keep in its cache.
+func (h *history) observeAtStandby(found []finding, name string) {
+	for _, f := range found {
+		if f.id > 0 {
+			h.writes[f.id].readBy = name
+		}
+	}
+}
+
 // adopt records that the active server of a term relies on what it has found.
 func (h *history) adopt(found []finding, term int64) {
 	for _, f := range found {
@@ -188,6 +200,9 @@ func (h *history) check() error {
 		}
 		if w.refusal != nil {
 			return fmt.Errorf("%v took effect, but it failed at a server that kept its lock: %w", w, w.refusal)
+		}
+		if w.reverted && w.readBy != "" {
+			return fmt.Errorf("%v has been reverted, but the standby %s has read it", w, w.readBy)
 		}
 		if w.abandoned && w.adoptedIn == w.term {
 			return fmt.Errorf("%v took effect, but its server went on believing that it had failed", w)

@@ -31,6 +31,7 @@ var caughtBy = map[string][]string{
 	"adapter/pauses":    {"lease"},
 	"adapter/feedless":  {"floor", "hold"},
 	"socket/cancels":    {"revert-missed", "await-receipt"},
+	"socket/standbys":   {"ask-holder"},
 	"socket/mounts":     {"depose-missed", "order-tables"},
 }
 

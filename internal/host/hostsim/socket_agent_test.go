@@ -6,22 +6,25 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket"
 )
 
 // An agent is one process that serves the socket.
 type agent struct {
 	w      *socketWorld
+	name   string
 	link   *link
 	socket *listener
 	server *pgsocket.Server
+	answer func(context.Context, *extension.StandbyRead) *extension.StandbyReply
 }
 
 func (w *socketWorld) startAgent() *agent {
 	name := w.nextName()
-	a := &agent{w: w, link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
+	a := &agent{w: w, name: name, link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
 	cfg := pgsocket.Config{
-		Node: sessionLink{a.link}, Agent: name, Prefix: w.prefix, Stanza: w.stanza(),
+		Node: sessionLink{a.link}, Agent: name, Relay: a, Prefix: w.prefix, Stanza: w.stanza(),
 		MaxConns: 1000, Log: logger(name), Clock: pausingClock{a.link},
 	}
 	if w.cfg.SessionTTL == backend.MinTTL { // Such seeds have the default on Linux.

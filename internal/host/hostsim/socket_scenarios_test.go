@@ -32,6 +32,7 @@ var socketScenarios = []socketScenario{
 	{name: "pauses", faults: Faults{LateWrites: 20}, run: (*socketWorld).pauseHosts},
 	{name: "reelections", faults: Faults{LateWrites: 5, Unknown: 40}, run: (*socketWorld).reelect},
 	{name: "cancels", faults: Faults{LateWrites: 5}, run: (*socketWorld).cancelRequests},
+	{name: "standbys", faults: Faults{LateWrites: 5}, run: (*socketWorld).readAbandoned},
 	{name: "refusals", faults: Faults{Refused: 3}, run: func(w *socketWorld) { w.refuseWrites() }},
 	{name: "mounts", faults: Faults{LateWrites: 10}, run: (*socketWorld).changeMounts},
 	{name: "pool", run: (*socketWorld).shrinkPools},

@@ -3,6 +3,7 @@ package hostsim
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -22,6 +23,8 @@ type socketWorld struct {
 	product string
 	pool    int
 	hosts   []*stockHost
+	// agents maps names to all agents that have started.
+	agents sync.Map
 	// mounting is set while clients change the table under core/. rows counts the rows of all tables.
 	mounting atomic.Bool
 	rows     atomic.Int64

@@ -59,13 +59,16 @@ func (s *witness) changed(key string, id int) {
 	c, last := s.w.Cluster, s.last[key]
 	s.last[key] = landing{from: last.to, to: id, term: s.newest}
 	reverts := id == last.from && last.term == s.newest
-	if id == absent || reverts {
+	if id == absent {
 		return
 	}
 	c.mu.Lock()
 	w := c.history.writes[id]
+	if reverts && id < last.to {
+		c.history.writes[last.to].reverted = true
+	}
 	c.mu.Unlock()
-	if w.term < s.newest {
+	if w.term < s.newest && !reverts {
 		c.failf("safety", "%v is from term %d, and has landed in term %d", w, w.term, s.newest)
 	}
 }
