@@ -35,11 +35,15 @@ func (s *Store) getCore(ctx context.Context, key string) (*backend.Entry, error)
 	if e := entryIn(s.view(ctx), key); e != nil {
 		return e, nil
 	}
+	remote := func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) }
+	if s.mustBeCurrent(key) {
+		return remote(ctx)
+	}
 	patience := s.patienceForMissing()
 	if last, _ := s.mirror.Load().Last(); entryIn(last, key) != nil {
 		patience = outageReadTimeout
 	}
-	e, err := readCore(ctx, s, key, patience, func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
+	e, err := readCore(ctx, s, key, patience, remote)
 	if err == nil || backend.CodeOf(err) == backend.Closed {
 		return e, err
 	}

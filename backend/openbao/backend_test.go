@@ -35,14 +35,6 @@ func TestTypeFitsTheBackend(t *testing.T) {
 	}
 }
 
-// OpenBao lets its standbys serve reads if the storage can invalidate their caches.
-func TestStandbysForwardWithAnyStanza(t *testing.T) {
-	for _, value := range []string{"auto", "false", "true"} {
-		b := open(t, map[string]string{"plugin_path": memoryPlugin, "memory": "true", "standby_reads": value})
-		require.NotImplements(t, (*physical.CacheInvalidationBackend)(nil), b, value)
-	}
-}
-
 // OpenBao matches on these texts.
 func TestTooLarge(t *testing.T) {
 	b := open(t, map[string]string{"plugin_path": memoryPlugin, "memory": "true", "max_value_size": "10"})

@@ -23,6 +23,10 @@ func Factory(config map[string]string, logger hclog.Logger) (physical.Backend, e
 	if err != nil {
 		return nil, err
 	}
+	if err := s.CheckStandbyReads(); err != nil {
+		_ = s.Close() // The earlier error takes precedence.
+		return nil, err
+	}
 	return New(s), nil
 }
 

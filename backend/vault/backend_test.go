@@ -212,6 +212,7 @@ func TestFactoryErrors(t *testing.T) {
 		{map[string]string{"plugin_pth": "x", "mode": "embedded"}, `plugin_pth: unknown key; did you mean "plugin_path"?`},
 		{map[string]string{"plugin_path": "/does/not/exist", "memory": "true"}, "there is no plugin at /does/not/exist"},
 		{map[string]string{"plugin_path": memoryPlugin, "memory": "true", "plugin_sha256": strings.Repeat("00", 32)}, "does not match the configured checksum"},
+		{map[string]string{"plugin_path": memoryPlugin, "memory": "true", "standby_reads": "true"}, "standby_reads: only OpenBao's standby servers can serve reads"},
 	} {
 		_, err := Factory(test.stanza, nil)
 		require.ErrorContains(t, err, test.want)
