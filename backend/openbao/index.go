@@ -6,15 +6,20 @@ import (
 	"net/http"
 	"reflect"
 
+	"github.com/openbao/openbao/sdk/v2/logical"
 	"github.com/openbao/openbao/sdk/v2/physical"
 
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
 )
 
 // A standby reads from a quorum, so its storage has reached every index that any server or storage has issued. An index
-// therefore only says who issued it. Tokens can carry the active server's, and Raft storage regards that as reached too.
+// therefore only says where it comes from, in a form that its other readers regard as reached too.
 const (
-	activeIndex  = "0"
+	// requestIndex is the active server's during a client's request. A token can carry it back to Raft storage.
+	requestIndex = "0"
+	// noticeIndex is the active server's in its notices to standbys, which may be on storage "postgresql" during a switch.
+	noticeIndex = "0/0"
+	// standbyIndex is a standby's own.
 	standbyIndex = "1"
 )
 
@@ -34,14 +39,16 @@ func sdkObstacle() error {
 type index struct{ s *hosting.Store }
 
 // AppliedReplicationIndex fails if the lock is in another storage, which keeps the standbys from serving reads.
-func (b index) AppliedReplicationIndex(context.Context) (string, error) {
+func (b index) AppliedReplicationIndex(ctx context.Context) (string, error) {
 	switch {
 	case !b.s.UsesLock():
 		return "", errNoLock
 	case b.s.IsReadingStandby():
 		return standbyIndex, nil
+	case ctx.Value(logical.CtxKeyInFlightRequestID{}) != nil:
+		return requestIndex, nil
 	}
-	return activeIndex, nil
+	return noticeIndex, nil
 }
 
 // GreaterEqualReplicationIndex answers two questions. If left is the server's own index, it is whether the storage has

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -68,16 +67,22 @@ func TestEveryIndexIsReached(t *testing.T) {
 		ring.noQuorum.Store(true)
 		began := time.Now()
 		for _, server := range []any{active, standby} {
-			for _, issued := range []string{indexOf(t, active), indexOf(t, standby), "1543", "0/1"} {
+			for _, issued := range []string{indexOf(t, active), indexOf(t, standby), "0", "1543", "0/1"} {
 				require.True(t, isAtLeast(t.Context(), t, server, indexOf(t, server), issued), issued)
 			}
 		}
 		require.Zero(t, time.Since(began), "the index has asked the ring")
-
-		onRaft, err := strconv.ParseUint(indexOf(t, active), 10, 64)
-		require.NoError(t, err)
-		require.Zero(t, onRaft)
 	})
+}
+
+// Raft storage and storage "postgresql" each fail to parse the other's indexes.
+func TestOtherStoragesHaveReachedOurIndexes(t *testing.T) {
+	active := serverOver(t, newMemory(), nil, nil)
+	takeLock(t, active)
+	inToken, err := active.(indexed).AppliedReplicationIndex(requestContext(t))
+	require.NoError(t, err)
+	require.Equal(t, "0", inToken, "a token would not survive the way back to Raft storage")
+	require.Equal(t, "0/0", indexOf(t, active), "a standby on the socket would wait for this notice in vain")
 }
 
 // OpenBao holds a client's index as unseen if it is at least that of an invalidation in progress. It then rejects a token.
@@ -85,11 +90,11 @@ func TestOnlyTheHeaderWaitsForInvalidations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		active, standby, _ := cluster(t)
 		pending := indexOf(t, active)
-		for _, inToken := range []string{pending, "1543", "0/1"} {
+		for _, inToken := range []string{"0", "1543", "0/1"} {
 			require.False(t, isAtLeast(requestContext(t), t, standby, inToken, pending), inToken)
 		}
 		ofHeader := context.WithValue(t.Context(), http.ServerContextKey, &http.Server{})
-		require.True(t, isAtLeast(ofHeader, t, standby, pending, pending))
+		require.True(t, isAtLeast(ofHeader, t, standby, "0", pending))
 	})
 }
 
