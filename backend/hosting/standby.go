@@ -44,7 +44,8 @@ func (s *Store) EnableStandbyReads(hostObstacle error) bool {
 	case !s.capabilities.Has(backend.CanLock | backend.CanFence | backend.CanTransact):
 		s.standby.obstacle = errors.New("the storage lacks locks, fences or transactions; use a plugin that has them")
 	case s.stanza.standbyReads == standbyReadsOff:
-		s.standby.obstacle = errors.New("standby_reads is false; remove it from the storage stanza of all servers")
+		s.standby.obstacle = errors.New("standby_reads is false; remove it on all servers, and give each disable_standby_reads = true " +
+			"until the last one has restarted")
 	default:
 		s.standby.enabled = true
 	}
@@ -116,14 +117,4 @@ func ForwardConflict(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; please forward to the active node", err)
-}
-
-// NoteKey tells the store that a key exists. It warns once if that is the keyring of a namespace which a failover would
-// seal, because OpenBao gives the key of such a namespace only to standbys that serve reads.
-func (s *Store) NoteKey(key string) {
-	if s.standby.obstacle == nil || !s.UsesLock() || !hostkeys.IsNamespaceKeyring(key) || s.standby.warned.Swap(true) {
-		return
-	}
-	s.log.Warn("every failover will seal the namespaces that have their own seal: standby servers serve no reads, because "+
-		s.standby.obstacle.Error(), "key", key)
 }

@@ -251,20 +251,20 @@ func TestWarnsOfNamespacesThatAFailoverSeals(t *testing.T) {
 				shared := newMemory()
 				s := storeOver(t, shared, map[string]string{"standby_reads": test.standbyReads}, hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Warn}))
 				b := newBackend(s, test.obstacle)
+				keys := []string{"core/keyring", "namespaces/00000000-52d4-8a36-f1c0-7d2e9a4b6c38/sys/token/salt"}
 				if !isNew {
-					_, err := shared.Put(t.Context(), keyring, []byte("k"), backend.PutOptions{})
+					keys = append(keys, keyring)
+				}
+				for _, key := range keys {
+					_, err := shared.Put(t.Context(), key, []byte("k"), backend.PutOptions{})
 					require.NoError(t, err)
 				}
 				takeLock(t, b)
-				put(t, b, "core/keyring", "k")
-				require.Nil(t, get(t, b, strings.Replace(keyring, "0b9f", "ffff", 1)))
-				require.Empty(t, log.String())
-				for range 2 {
-					if isNew {
-						put(t, b, keyring, "k")
-					} else {
-						get(t, b, keyring)
-					}
+				synctest.Wait()
+				if isNew {
+					require.Empty(t, log.String())
+					put(t, b, keyring, "k")
+					put(t, b, keyring, "rotated")
 				}
 				if test.remedy == "" {
 					require.Empty(t, log.String())
