@@ -25,8 +25,8 @@ type standbyReads struct {
 	obstacle error
 	// usesLock is set once the host has shown that this storage has its lock.
 	usesLock atomic.Bool
-	// missed is set from a failed read until Lock.Value has made the host reload its state.
-	missed atomic.Bool
+	// reloads makes the host reload its state after a failed read; see Lock.Value.
+	reloads Reloads
 	// warned is set by the warning about namespaces.
 	warned atomic.Bool
 }
@@ -104,8 +104,8 @@ func Read[T any](ctx context.Context, s *Store, key string, read func(context.Co
 	case backend.Invalid, backend.TooLarge, backend.TxnDone: // The caller's own mistakes.
 		return v, err
 	}
-	if err != nil && canceled(ctx, key) == nil && !s.standby.missed.Swap(true) {
-		s.log.Warn("a read has failed, so this standby server may have missed a change; it will reload its state", "error", err)
+	if err != nil && canceled(ctx, key) == nil {
+		s.standby.reloads.NoteOutage()
 	}
 	return v, err
 }
