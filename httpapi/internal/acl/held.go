@@ -16,6 +16,10 @@ import (
 // heldRecord begins the name of such a record.
 const heldRecord = "held/"
 
+// OpenAt names a held record whose value is a point at which the other ring had no ACLs. A lack of records does not prove
+// that, because version 0.7.0 updates a standby ring without them.
+const OpenAt = "open-at"
+
 // Hold replaces the records that the ring holds. It is not atomic, like the update of the keys that it belongs to.
 func (res *Resolver) Hold(ctx context.Context, records map[string][]byte) error {
 	held, err := res.Held(ctx)
@@ -29,7 +33,7 @@ func (res *Resolver) Hold(ctx context.Context, records map[string][]byte) error 
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		restorable := name == stateRecord || isDecodable(strings.TrimPrefix(name, pendingRecord))
+		restorable := name == stateRecord || name == OpenAt || isDecodable(strings.TrimPrefix(name, pendingRecord))
 		if old, ok := held[name]; restorable && (!ok || !bytes.Equal(old, records[name])) {
 			ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: heldRecord + name, Value: records[name]})
 		}

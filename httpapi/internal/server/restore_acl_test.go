@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
 
@@ -101,6 +102,46 @@ func TestStandbyHoldsTheOtherRingsTokens(t *testing.T) {
 	held, err := n.handler.resolver.Held(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, held)
+}
+
+// A follower of 0.7.0 sends no records, and an agent of that version holds none.
+func TestStandbyOpensToAnyoneOnlyIfTheOtherRingHadNoACLs(t *testing.T) {
+	t.Parallel()
+	at := func(point string) string { return standby.Name(ringadmin.StandbyStatus{Of: "0123abcd", Point: point}) }
+	for name, test := range map[string]struct {
+		updates   []snapfile.Chain
+		promotion snapfile.Chain
+		want      int
+	}{
+		"loaded by 0.7.0": {[]snapfile.Chain{{Hold: at("2")}}, snapfile.Chain{From: "2"}, 400},
+		"updated by 0.7.0": {
+			[]snapfile.Chain{{Hold: at("1"), AllRecords: true}, {From: "1", Hold: at("2")}}, snapfile.Chain{From: "2"}, 400,
+		},
+		"updated since": {
+			[]snapfile.Chain{{Hold: at("1")}, {From: "1", Hold: at("2"), AllRecords: true}}, snapfile.Chain{From: "2"}, 200,
+		},
+		"promoted with the files": {[]snapfile.Chain{{Hold: at("2")}}, snapfile.Chain{From: "2", AllRecords: true}, 200},
+	} {
+		for _, query := range []string{"?keys-only", "?tokens", "?take-over"} {
+			t.Run(name+query, func(t *testing.T) {
+				n := ringWithoutACLs(t)
+				for _, update := range test.updates {
+					require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&keys-only", chained(t, "", update)).Status)
+				}
+				got := n.Send("PUT", "/v1/snapshot"+query, chained(t, "", test.promotion))
+				require.Equal(t, test.want, got.Status, got.Body)
+				require.Equal(t, test.want == 400, strings.Contains(got.Body, "-unprotected"), got.Body)
+			})
+		}
+	}
+
+	n, root, _ := serveWithACLs(t, func(c *Config) {
+		c.Backend = standbyRing{&restorable{Recorder: c.Backend.(*apitest.Recorder)}}
+	})
+	promotion := chained(t, "", snapfile.Chain{From: "2"})
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?take-over", promotion, wire.HeaderToken, root).Status, "its own ACLs protect the keys")
+	openToAnyone(t, n, root, "app/")
+	require.Equal(t, 400, n.Send("PUT", "/v1/snapshot?take-over", promotion, wire.HeaderToken, root).Status)
 }
 
 func TestTakeOverSparesOnlyItsCaller(t *testing.T) {

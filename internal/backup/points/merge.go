@@ -59,7 +59,7 @@ func (m *Merger) mergeCheapest(ctx context.Context, c *Catalog, p *Point) (*Merg
 		if err := x.readChanges(p); err != nil {
 			return nil, err
 		}
-		changes, err := x.write(p, snapfile.Chain{Hold: m.Hold, From: c.held})
+		changes, err := x.write(p, snapfile.Chain{Hold: m.Hold, From: c.held, AllRecords: !x.lacksRecords})
 		if err != nil || !c.isTooMuchToWrite(ctx, m.Identities, p, changes.Info.Keys) {
 			return changes, err
 		}
@@ -68,7 +68,7 @@ func (m *Merger) mergeCheapest(ctx context.Context, c *Catalog, p *Point) (*Merg
 	if err := x.read(routeTo(p)); err != nil {
 		return nil, err
 	}
-	return x.write(p, snapfile.Chain{Hold: m.Hold})
+	return x.write(p, snapfile.Chain{Hold: m.Hold, AllRecords: m.Hold != ""})
 }
 
 func (m *Merger) newMerge(ctx context.Context, c *Catalog) *merge {
@@ -122,6 +122,8 @@ type merge struct {
 	// last is the metadata of the file that was read last, and records are the newest that any file had.
 	last    snapfile.Info
 	records []*jsonl.Entry
+	// lacksRecords is set if the file that has them could not be read.
+	lacksRecords bool
 	// onlyRecords makes it ignore further keys. handled counts the entries of the current step.
 	onlyRecords bool
 	handled     int

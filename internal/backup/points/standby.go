@@ -105,6 +105,7 @@ func (x *merge) readChanges(p *Point) error {
 		return err
 	}
 	err := x.readRecords(p)
+	x.lacksRecords = err != nil
 	if err != nil && x.NeedsRecords && x.Hold == "" {
 		// Not wrapped, because no other route would have those records.
 		return fmt.Errorf("read the tokens, policies and roles: %v. The keys can be restored without -tokens", err)

@@ -24,6 +24,9 @@ type Chain struct {
 	// From and Hold are as in ringadmin.RestoreOptions.
 	From string `json:",omitempty"`
 	Hold string `json:",omitempty"`
+	// AllRecords is set if a file with From or Hold has the records of its point, so that a lack of them means that its
+	// ring had no ACLs. Version 0.7.0 leaves them out of the updates of a standby ring.
+	AllRecords bool `json:",omitempty"`
 }
 
 // HoldsChanges reports whether the entries apply to an earlier state, and so may delete keys.

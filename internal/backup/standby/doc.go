@@ -10,5 +10,5 @@
 //   - Without -replace, it takes over from no ring that serves keys, so it may keep running after a promotion.
 //   - It stays one increment behind, and loads everything if following would cost much more. Package points gives the
 //     reasons in standby.go.
-//   - It writes no ACL records. Only a promotion does, because restoring them never revokes a token.
+//   - It sends the other ring's ACL records, which take effect only with a promotion.
 package standby
