@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 )
@@ -32,15 +34,16 @@ the temporary directory or, without one, in the data directory or in memory.
 
 ` + pointHelp + `
 
-If those files are another ring's, say what becomes of that ring. -take-over leaves a
-mark beside them. While the mark exists, that ring admits no writer and saves nothing.
-Its tokens, policies and roles replace this ring's, except that yours and the agent's
-initial_management_token stay. With -drill, that ring stays in service.
+If the data is another ring's, say what becomes of that ring. -take-over leaves a mark
+in its snapshot_dir, and needs -no-mark for files from anywhere else. While the mark
+exists, that ring admits no writer and saves nothing. Its tokens, policies and roles
+replace this ring's, except that yours and the agent's initial_management_token stay.
+With -drill, that ring stays in service.
 
 With -standby, the ring stays closed, and the next restore with -at writes only what has
 changed. Add -every to keep following. To promote such a standby, restore -at latest
--take-over. If the other ring's files are out of reach, -at standby without a FILE
-opens it at the point that it holds.
+-take-over. If the other ring's files are out of reach, -at standby opens it at the
+point that it holds. FILE is then optional, and only says where to leave the mark.
 
 A failed restore into an empty ring is rolled back. Otherwise, run the command
 again, or run it with -abandon and no FILE, which deletes the partially restored
@@ -57,9 +60,10 @@ or -yes.`
 	c.flags.BoolVar(&r.noSave, "no-save", false, "With -replace, do not save the existing keys first")
 	c.flags.BoolVar(&r.abandon, "abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.flags.BoolVar(&r.standby, "standby", false, "With -at, keep the ring closed, as a standby")
-	c.flags.BoolVar(&r.takeOver, "take-over", false, "With -at, replace the ring that saved the files, which then admits no writer")
+	c.flags.BoolVar(&r.takeOver, "take-over", false, "Replace the ring that saved the data, which then admits no writer")
 	c.flags.BoolVar(&r.noMark, "no-mark", false, "With -take-over, leave no mark, so that the other ring can still serve")
-	c.flags.BoolVar(&r.drill, "drill", false, "With -at, open a copy of the ring that saved the files, which stays in service")
+	c.flags.BoolVar(&r.drill, "drill", false, "Open a copy of the ring that saved the data, which stays in service")
+	c.flags.BoolVar(&r.unprotected, "unprotected", false, "With -at standby, state that the other ring had no ACLs, if the standby does not know")
 	c.flags.DurationVar(&r.every, "every", 0, "With -standby, follow the latest point at this `INTERVAL`, such as 5m")
 	c.flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation after a warning")
 	c.run = func(ctx context.Context, args []string) error {
@@ -91,7 +95,7 @@ type restoreCommand struct {
 	abandon, noSave, yes bool
 	standby              bool
 	takeOver, drill      bool
-	noMark               bool
+	noMark, unprotected  bool
 	every                time.Duration
 }
 
@@ -117,7 +121,16 @@ func (r *restoreCommand) restoreFile(ctx context.Context, location string) error
 	if err = errors.Join(cmp.Or(ctx.Err(), again.err, err), p.end()); err != nil {
 		return fmt.Errorf("nothing was changed: %s: %w", name, err)
 	}
-	return r.restore(ctx, again.open(), info, nil)
+	from := origin{ring: backup.RingLabel(info.RingID, info.RingName), lastSaved: info.Time}
+	dir, file := filepath.Split(location)
+	if backup.IsBesideMarks(file, from.ring) {
+		from.target = cmp.Or(dir, ".")
+	}
+	t, err := r.planTakeover(ctx, from)
+	if err != nil {
+		return err
+	}
+	return r.restore(ctx, again.open(), info, t)
 }
 
 // leftOut counts the data of the saved ring that a restore does not bring back.

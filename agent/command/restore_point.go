@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
@@ -70,7 +71,15 @@ func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Ti
 	if held != nil && at.IsZero() && held.Point != "" && held.Of == catalog.Ring && point.PrecedesHeld(held.Time) {
 		return withOwnPoint(errors.New("nothing was changed: the standby holds a later point, so files have been lost"), held)
 	}
-	t, err := r.planTakeover(ctx, catalog.Ring, location, catalog.Newest().At)
+	from := origin{lastSaved: catalog.Newest().At, needsIntent: catalog.Ring != ""}
+	from.ring, err = catalog.RingOf(ctx, r.input.identities, point)
+	if err != nil {
+		return r.input.unchanged(err)
+	}
+	if backup.IsBesideMarks(point.File.Name, from.ring) {
+		from.target = location
+	}
+	t, err := r.planTakeover(ctx, from)
 	if err != nil {
 		return err
 	}

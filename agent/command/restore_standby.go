@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
@@ -12,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
@@ -48,6 +50,8 @@ func (r *restoreCommand) checkStandbyFlags() error {
 		return usagef("-standby requires -at latest, or a time")
 	case r.standby && r.request.Tokens:
 		return usagef("a standby holds the other ring's tokens anyway, and they take effect when you promote it; leave out -tokens")
+	case r.unprotected && r.input.at != atOwnPoint:
+		return usagef("-unprotected requires -at standby")
 	case r.every == 0:
 		return nil
 	case !r.standby:
@@ -135,13 +139,30 @@ func withOwnPoint(err error, held *ringadmin.StandbyStatus) error {
 	if errors.Is(err, snapfile.ErrWrongKey) { // The files are there, so nothing needs to be given up.
 		return fmt.Errorf("%w\nPass the backup.key of the ring %s, not that of the standby", err, held.Of)
 	}
-	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby, with -take-over or -drill", err, points.FormatTime(held.Time))
+	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby, with -take-over -no-mark, or with -drill", err, points.FormatTime(held.Time))
+}
+
+// checkOldAgent returns an error if an agent of version 0.7.0, which holds no tokens, might open protected keys to anyone.
+func (r *restoreCommand) checkOldAgent(ctx context.Context, agent *httpapi.Client) error {
+	status, err := agent.Status(ctx)
+	if err != nil || r.unprotected || !strings.HasPrefix(status.Version, "0.7.") {
+		return err
+	}
+	_, err = agent.Policies(ctx)
+	if err == nil || !strings.Contains(err.Error(), phrase.ACLsDisabled) {
+		return nil // The agent judges the token.
+	}
+	return fmt.Errorf("this ring has no ACLs, and an agent of version %s does not know whether the other ring had any; nothing was changed. "+
+		"Promote it with that ring's files, or run chord-plugin token bootstrap first. If that ring had no ACLs, add -unprotected", status.Version)
 }
 
 // openStandby opens a standby at the point that it holds.
 func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
-	if len(args) > 0 || r.request.Replace || r.input.ring+r.input.identityFile != "" {
-		return usagef("-at standby reads no files, so it takes no FILE, -identity, -replace or -ring")
+	switch {
+	case r.request.Replace || r.abandon || r.input.ring+r.input.identityFile != "":
+		return usagef("-at standby reads no files, so it takes no -abandon, -identity, -replace or -ring")
+	case len(args) > 0 && (!r.takeOver || r.noMark):
+		return usagef("-at standby takes the other ring's snapshot_dir only for the mark of -take-over")
 	}
 	held, err := r.inspectRing(ctx)
 	switch {
@@ -152,12 +173,19 @@ func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
 	case held.Point == "":
 		return errors.New("the standby holds no complete point, because an update has not finished; nothing was changed. Restore from the other ring's files")
 	}
+	if err := r.do(ctx, r.checkOldAgent); err != nil {
+		return err
+	}
 	fmt.Fprintf(r.stderr, "point: %s, %v ago\n", points.FormatTime(held.Time), time.Since(held.Time).Round(time.Second))
-	t, err := r.planTakeover(ctx, held.Of, "", held.Time)
+	from := origin{ring: held.Of, lastSaved: held.Time, needsIntent: held.Of != ""}
+	if len(args) > 0 && held.Of != "" {
+		from.target = args[0]
+	}
+	t, err := r.planTakeover(ctx, from)
 	if err != nil {
 		return err
 	}
-	info := &snapfile.Info{Agent: "standby", Time: held.Time, Chain: snapfile.Chain{From: held.Point}}
+	info := &snapfile.Info{Agent: "standby", Time: held.Time, Chain: snapfile.Chain{From: held.Point, AllRecords: r.unprotected}}
 	var noChanges bytes.Buffer
 	if err := snapfile.WriteEntries(&noChanges, info, nil, func(func(*jsonl.Entry) error) error { return nil }); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // A ring that opens with the files of another either replaces that ring, or is a copy of it. Only the operator knows which.
@@ -29,14 +30,22 @@ const stillRunningWarning = `warning: the other ring has saved a point only %v a
 Whatever it accepts before it learns of the takeover is lost. Stop its servers and other writers first.
 `
 
-const unmarkedWarning = `warning: the other ring will not learn of this takeover, and will serve its old data when it returns: %v
-To prevent that, create an empty file named %s
+const otherRingNotice = "This data belongs to the ring %s. The restore does not stop that ring, so make sure that its clients use only one of the two.\n"
+
+const ownRingNotice = "This data is the ring's own, so there is nothing to take over, and no token is deleted.\n"
+
+const noPlaceForMark = `nothing was changed, because -take-over cannot stop the other ring from here. A ring looks for the mark only in its
+snapshot_dir, and this command names neither that nor a file that the ring has saved there. Name that, or add -no-mark,
+and keep that ring from serving yourself`
+
+const unmarkedWarning = `warning: the other ring will not learn of this takeover, and will serve its old data when it returns.
+To prevent that, %s
 `
 
 const markFailed = `nothing was changed, because the mark that stops the other ring could not be written: %w
 Use credentials that may write to %s. If there are none, add -no-mark, and keep that ring from serving yourself`
 
-const markedNotice = "the ring %s is marked as replaced. It admits no writer within a minute, or when it returns\n"
+const markedNotice = "the ring %s is marked as replaced in %s. With that as its snapshot_dir, it admits no writer within a minute, or when it returns\n"
 
 const markStaysNotice = `The mark stays, so repeat this command. To keep the ring %s in service instead, run this there:
 chord-plugin snapshot forget -promotion
@@ -56,43 +65,62 @@ func (r *restoreCommand) checkIntentFlags() error {
 		return usagef("-take-over and -drill are mutually exclusive")
 	case r.noMark && !r.takeOver:
 		return usagef("-no-mark requires -take-over")
-	case (r.takeOver || r.drill) && (r.standby || r.input.at == ""):
-		return usagef("-take-over and -drill open a ring with the backups of another, so they require -at, and exclude -standby")
+	case (r.takeOver || r.drill) && (r.standby || r.abandon):
+		return usagef("-take-over and -drill open a ring with the backups of another, so they exclude -standby and -abandon")
 	}
 	return nil
 }
 
+// An origin says where the data of a restore comes from.
+type origin struct {
+	// ring is the backup.RingLabel of the ring that has saved it, and target that ring's snapshot_dir. Each is empty if unknown.
+	ring, target string
+	lastSaved    time.Time
+	// needsIntent is false for a single file, and for files whose names have no ring.
+	needsIntent bool
+}
+
 // A takeover is the replacement of another ring by the agent's.
 type takeover struct {
-	// ring is the backup.RingLabel of the other ring, and mark the name of the file that stops it.
-	ring, mark string
-	// location is the other ring's target. It is empty if that is out of reach.
-	location string
+	origin
+	// mark is the name of the file that stops the other ring.
+	mark     string
 	isMarked bool
 }
 
-// planTakeover requires a statement of intent if the data is that of another ring, which has last saved at the given time.
-// It returns nil unless that ring is to be marked as replaced. It also decides whether that ring's tokens replace this one's.
-func (r *restoreCommand) planTakeover(ctx context.Context, ring, location string, lastSaved time.Time) (*takeover, error) {
+// planTakeover requires a statement of intent if the data is that of another ring. It returns nil unless that ring is to
+// be replaced. It also decides whether that ring's tokens replace this one's.
+func (r *restoreCommand) planTakeover(ctx context.Context, from origin) (*takeover, error) {
 	own, err := r.ownLabel(ctx)
-	r.request.TakeOver = r.takeOver && ring != own // The ring's own earlier tokens include those that it has revoked.
 	switch {
+	case r.drill:
+		return nil, nil
+	case !r.takeOver && !from.needsIntent:
+		if err == nil && from.ring != own && from.ring != "" { // A token that may restore need not be able to read the status.
+			fmt.Fprintf(r.stderr, otherRingNotice, printable.Line(from.ring))
+		}
+		return nil, nil
 	case err != nil:
 		return nil, err
-	case ring == own, r.drill:
-		return nil, nil
-	case ring == "": // The files of snapshot save -every name no ring, and none looks for a mark among them.
+	case from.ring == own: // Its earlier tokens include those that it has revoked.
+		if r.takeOver {
+			fmt.Fprint(r.stderr, ownRingNotice)
+		}
 		return nil, nil
 	case !r.takeOver:
-		return nil, usagef(intentMissing, ring)
+		return nil, usagef(intentMissing, from.ring)
+	case from.target == "" && !r.noMark:
+		return nil, usagef(noPlaceForMark)
 	}
-	if age := time.Since(lastSaved); age < aliveWithin {
+	r.request.TakeOver = true
+	age := time.Since(from.lastSaved)
+	if age < aliveWithin {
 		fmt.Fprintf(r.stderr, stillRunningWarning, age.Round(time.Second))
 		if err := r.requireConfirmation(ctx, r.yes); err != nil {
 			return nil, err
 		}
 	}
-	return &takeover{ring: ring, mark: backup.NewMarkName(ring, own), location: location}, nil
+	return &takeover{origin: from, mark: backup.NewMarkName(from.ring, own)}, nil
 }
 
 // beginTakeover leaves the mark. That precedes the restore, because the agent may finish it after this command was
@@ -101,11 +129,8 @@ func (r *restoreCommand) beginTakeover(ctx context.Context, agent *httpapi.Clien
 	switch {
 	case t == nil:
 		return nil
-	case t.location == "":
-		fmt.Fprintf(r.stderr, unmarkedWarning, "-at standby leaves no mark", t.mark+" in that ring's snapshot_dir")
-		return nil
 	case r.noMark:
-		fmt.Fprintf(r.stderr, unmarkedWarning, "-no-mark leaves no mark", t.mark+" in "+t.location)
+		fmt.Fprintf(r.stderr, unmarkedWarning, printable.Line(t.remedy()))
 		return nil
 	}
 	// Like a restore, this read needs acl:write. Even a mark that exists only for a moment can depose a server.
@@ -114,18 +139,29 @@ func (r *restoreCommand) beginTakeover(ctx context.Context, agent *httpapi.Clien
 	}
 	if err := t.useTarget(ctx, backup.PutMark); err != nil {
 		_ = t.useTarget(context.WithoutCancel(ctx), removeMark) // It may have been written nevertheless.
-		return fmt.Errorf(markFailed, err, t.location)
+		return fmt.Errorf(markFailed, err, t.target)
 	}
 	t.isMarked = true
-	fmt.Fprintf(r.stderr, markedNotice, t.ring)
+	fmt.Fprintf(r.stderr, markedNotice, t.ring, t.target)
 	return nil
+}
+
+// remedy says how to stop the other ring without this command.
+func (t *takeover) remedy() string {
+	switch {
+	case t.ring == "":
+		return "keep its agents stopped."
+	case t.target == "":
+		return "create an empty file named " + t.mark + " in its snapshot_dir. If it has none, keep its agents stopped."
+	}
+	return "create an empty file named " + t.mark + " in " + t.target
 }
 
 // useTarget calls f with the other ring's target, and the name of the mark.
 func (t *takeover) useTarget(ctx context.Context, f func(_ context.Context, _ backup.Store, mark string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	store, err := openStore(t.location)
+	store, err := openStore(t.target)
 	if err != nil {
 		return err
 	}

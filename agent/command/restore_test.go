@@ -101,13 +101,19 @@ func (r *restoredRing) restore(ctx context.Context, t *testing.T, args string) (
 
 // run runs a command in a new working directory, and returns the exit code and the output. That directory has
 // a snapshot that is an hour old in ring.snap and in the folder target, and a truncated one in cut.snap and the folder cut.
+// The folders periodic and named have it under the two kinds of names that snapshot save -every gives.
 func (r *restoredRing) run(ctx context.Context, t *testing.T, args string) (int, string) {
 	t.Chdir(t.TempDir())
 	at := time.Now().UTC().Add(-time.Hour)
 	saved, current := snapshotWithKey(t, at, "saved"), snapshotWithKey(t, at, "current")
-	scheduled := fmt.Sprintf("chord-%s-%s-aaaaaaaa.snap", otherRing, at.Format(backup.StampLayout))
+	ending := at.Format(backup.StampLayout) + "-aaaaaaaa.snap"
+	scheduled := fmt.Sprintf("chord-%s-%s", otherRing, ending)
+	args = strings.ReplaceAll(args, "SCHEDULED", scheduled)
 	cut := saved[:len(saved)-1]
-	for path, content := range map[string][]byte{"ring.snap": saved, "target/" + scheduled: saved, "cut.snap": cut, "cut/" + scheduled: cut} {
+	for path, content := range map[string][]byte{
+		"ring.snap": saved, "target/" + scheduled: saved, "cut.snap": cut, "cut/" + scheduled: cut,
+		"periodic/ring-" + ending: saved, "named/ring-" + otherRing + "-" + ending: saved,
+	} {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, content, 0o600))
 	}
@@ -116,6 +122,10 @@ func (r *restoredRing) run(ctx context.Context, t *testing.T, args string) (int,
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.URL.Query().Has("take-over") {
 			r.replacesACLs.Store(true)
+		}
+		if req.URL.Path == "/v1/acl/policies" { // as in a ring without ACLs
+			http.Error(w, phrase.ACLsDisabled, http.StatusUnauthorized)
+			return
 		}
 		if req.Method != http.MethodGet || req.URL.Path != "/v1/snapshot" || r.snapshotErr != nil {
 			handler.ServeHTTP(w, req)
@@ -170,7 +180,7 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 }
 
 func marksInTarget(t *testing.T) []string {
-	marks, err := filepath.Glob("target/replaced-*")
+	marks, err := filepath.Glob("*/replaced-*")
 	require.NoError(t, err)
 	return marks
 }
@@ -202,11 +212,64 @@ func TestOpeningAnotherRingsFilesNeedsAnIntent(t *testing.T) {
 	}
 }
 
-func TestRingNeverMarksItself(t *testing.T) {
-	for _, flags := range []string{"", "-take-over"} {
-		ring := &restoredRing{status: ringadmin.Status{RingID: otherRing}}
-		code, out := ring.restore(t.Context(), t, flags+" -at latest target")
+// The other ring looks for a mark only in its snapshot_dir.
+func TestTakeoverMarksOrRefuses(t *testing.T) {
+	for source, canMark := range map[string]bool{
+		"-at latest target": true, "target/SCHEDULED": true, "-at standby target": true,
+		"-at latest periodic": false, "-at latest named": false, "ring.snap": false, "-at standby": false,
+	} {
+		newRing := func() *restoredRing {
+			ring := &restoredRing{status: ringadmin.Status{RingID: "4567cdef"}}
+			if strings.Contains(source, "standby") {
+				ring.status.Standby = &ringadmin.StandbyStatus{Of: otherRing, Point: "bbbbbbbb"}
+			}
+			return ring
+		}
+		t.Run(source, func(t *testing.T) {
+			ring := newRing()
+			code, out := ring.restore(t.Context(), t, "-yes -take-over "+source)
+			require.Equal(t, canMark, code == 0, out)
+			require.Equal(t, canMark, ring.replacesACLs.Load(), out)
+			require.Equal(t, canMark, len(marksInTarget(t)) == 1, out)
+			require.Equal(t, !canMark, strings.Contains(out, "add -no-mark"), out)
+			if canMark {
+				return
+			}
+			require.Zero(t, ring.restores.Load())
+			ring = newRing()
+			code, out = ring.restore(t.Context(), t, "-take-over -no-mark "+source)
+			require.Zero(t, code, out)
+			require.True(t, ring.replacesACLs.Load())
+			require.Empty(t, marksInTarget(t))
+			require.Contains(t, out, "create an empty file named replaced-"+otherRing)
+		})
+	}
+}
+
+func TestRestoreWithoutAnIntentSaysThatTheOtherRingGoesOn(t *testing.T) {
+	for args, says := range map[string]bool{"ring.snap": true, "target/SCHEDULED": true, "-at latest periodic": true, "-drill ring.snap": false} {
+		code, out := (&restoredRing{status: ringadmin.Status{RingID: "4567cdef"}}).restore(t.Context(), t, args)
 		require.Zero(t, code, out)
+		require.Equal(t, says, strings.Contains(out, "does not stop that ring"), out)
+		require.Empty(t, marksInTarget(t))
+	}
+}
+
+func TestOldAgentOpensNoStandbyWithoutACLs(t *testing.T) {
+	for flags, restores := range map[string]int{"-yes": 0, "-unprotected": 1} {
+		ring := &restoredRing{status: ringadmin.Status{Version: "0.7.0", Standby: &ringadmin.StandbyStatus{Of: otherRing, Point: "bbbbbbbb"}}}
+		_, out := ring.restore(t.Context(), t, flags+" -at standby -drill")
+		require.EqualValues(t, restores, ring.restores.Load(), out)
+		require.Equal(t, restores == 0, strings.Contains(out, "add -unprotected"), out)
+	}
+}
+
+func TestRingNeverMarksItself(t *testing.T) {
+	for _, args := range []string{"-at latest target", "-take-over -at latest target", "-take-over -at latest periodic", "-take-over ring.snap"} {
+		ring := &restoredRing{status: ringadmin.Status{RingID: otherRing}}
+		code, out := ring.restore(t.Context(), t, args)
+		require.Zero(t, code, out)
+		require.Equal(t, strings.Contains(args, "-take-over"), strings.Contains(out, "nothing to take over"), out)
 		require.False(t, ring.replacesACLs.Load(), "that would revive the tokens that it has revoked")
 		require.Empty(t, marksInTarget(t))
 	}
@@ -334,8 +397,11 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"update to a truncated point":   {standbyAt("bbbbbbbb", 2*time.Hour), "-standby -at latest cut", "nothing was changed"},
 		"opening half an update":        {standbyAt("", time.Hour), "-yes -at standby", "holds no complete point"},
 		"opening what is no standby":    {&restoredRing{}, "-yes -at standby", "is no standby"},
-		"opening beside a live ring":    {standbyAt("bbbbbbbb", 0), "-take-over -at standby", "add -yes"},
+		"opening beside a live ring":    {standbyAt("bbbbbbbb", 0), "-take-over -no-mark -at standby", "add -yes"},
 		"opening without an intent":     {standbyAt("bbbbbbbb", time.Hour), "-yes -at standby", "-take-over"},
+
+		"a drill with a folder to mark":  {standbyAt("bbbbbbbb", time.Hour), "-drill -at standby target", "only for the mark"},
+		"-unprotected without a standby": {&restoredRing{}, "-unprotected ring.snap", "requires -at standby"},
 
 		"a follower that replaces":   {&restoredRing{}, "-replace -standby -every 5m -at latest target", "would delete the keys"},
 		"opening with -replace":      {standbyAt("bbbbbbbb", time.Hour), "-replace -yes -at standby", "reads no files"},

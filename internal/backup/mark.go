@@ -28,6 +28,13 @@ var (
 // IsMark reports whether a file is the mark of a takeover. The prefix alone could also begin the name of a snapshot.
 func IsMark(name string) bool { return anyMark.MatchString(name) }
 
+// IsBesideMarks reports whether a file has a name that a ring gives to those in its snapshot_dir, the only place in which it
+// looks for marks. ring is its RingLabel.
+func IsBesideMarks(name, ring string) bool {
+	_, isIncrement := ParseLink(name)
+	return isIncrement || SnapshotID(name) != "" && strings.HasPrefix(name, "chord-"+ring+"-")
+}
+
 // NewMarkName returns a name for the mark with which one ring replaces another. Both are given by their RingLabel. The
 // time makes the name unique, and only members of 0.7.0 interpret it.
 func NewMarkName(ring, by string) string {

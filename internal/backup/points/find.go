@@ -114,6 +114,18 @@ func (c *Catalog) learnTime(ctx context.Context, ids backup.Identities, p *Point
 	}
 }
 
+// RingOf returns the backup.RingLabel of the ring that has saved a point, even if the names of the files lack it.
+func (c *Catalog) RingOf(ctx context.Context, ids backup.Identities, p *Point) (string, error) {
+	if c.Ring != "" {
+		return c.Ring, nil
+	}
+	info, err := c.readInfo(ctx, ids, p)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", c.store.Path(p.File.Name), err)
+	}
+	return backup.RingLabel(info.RingID, info.RingName), nil
+}
+
 func (c *Catalog) readInfo(ctx context.Context, ids backup.Identities, p *Point) (*snapfile.Info, error) {
 	f, err := c.store.Open(ctx, p.File.Name)
 	if err != nil {
