@@ -11,7 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
-// A server loads the entities, the groups, the names of the policies, the namespaces and the keyring only when it becomes
+// A server loads the entities, the groups, the names of the policies, the namespaces and its own keys only when it becomes
 // active. So before each request, the storage copies those that have changed in the ring, and ends the server's term. The
 // server then takes over from itself, and stays unsealed.
 
@@ -25,7 +25,7 @@ func (s *Storage) isLoadedOnce(key string) bool {
 	case mount != "":
 		return hostkeys.HasIdentities(inMount)
 	}
-	return key == hostkeys.Keyring || hasAnyPrefix(key, []string{hostkeys.Policies, hostkeys.NamespaceTable})
+	return key == hostkeys.Keyring || key == hostkeys.StoredRootKey || hasAnyPrefix(key, []string{hostkeys.Policies, hostkeys.NamespaceTable})
 }
 
 // catchUp makes the server's next term begin with those keys as they are now, and ends the current one if it has others.
@@ -115,21 +115,38 @@ func (s *Storage) copyIfChanged(ctx context.Context, key string) error {
 		return nil
 	}
 	s.outdated = true
-	_, inNamespace := hostkeys.SplitNamespace(key)
+	namespace, inNamespace := hostkeys.SplitNamespace(key)
 	switch {
 	case hasAnyPrefix(inNamespace, liveFolders):
 		err = s.refresh(ctx, key)
 	case strings.HasPrefix(inNamespace, hostkeys.NamespaceTable):
 		err = s.replaceNamespace(ctx, key, e)
+	case e != nil && inNamespace == hostkeys.StoredRootKey:
+		err = s.copyRekey(ctx, namespace, e)
 	case e != nil:
 		err = s.put(ctx, key, e.Value)
-	case inNamespace != hostkeys.Keyring: // A deleted namespace stays readable.
+	case !strings.HasPrefix(inNamespace, hostkeys.Core): // A deleted namespace stays readable.
 		err = s.Delete(ctx, key, backend.DeleteOptions{})
 	}
 	if err == nil {
 		s.loaded[key] = index
 	}
 	return err
+}
+
+// copyRekey copies the new stored root key of a namespace, and what goes with it. A mere rotation rewrites the root key too,
+// but encrypts it with a key that the server could no longer learn after some minutes.
+func (s *Storage) copyRekey(ctx context.Context, namespace string, stored *backend.Entry) error {
+	err := s.list(ctx, backend.ListQuery{Prefix: namespace + hostkeys.Core, Values: true}, func(key string, it backend.ListItem) error {
+		if !hostkeys.FollowsRekey(strings.TrimPrefix(key, namespace)) {
+			return nil
+		}
+		return s.put(ctx, key, it.Entry.Value)
+	})
+	if err != nil {
+		return err
+	}
+	return s.put(ctx, namespace+hostkeys.StoredRootKey, stored.Value)
 }
 
 // replaceNamespace gives a namespace of the past today's entry, unless that is nil. As in AddPast, none comes or goes.

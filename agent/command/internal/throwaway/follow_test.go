@@ -71,3 +71,24 @@ func TestServerReloadsWhatHasChanged(t *testing.T) {
 		})
 	}
 }
+
+func TestRootKeyFollowsOnlyARekey(t *testing.T) {
+	copies := []string{"core/master", "core/root-key", "core/shamir-kek", "core/seal-config", "core/upgrade/1"}
+	for _, namespace := range []string{"", "namespaces/KEPT/"} {
+		ring := newRing(t, hostkeys.Keyring, namespace+hostkeys.StoredRootKey)
+		s := open(t, Contents{Ring: ring})
+		change := func(keys ...string) {
+			for _, key := range keys {
+				_, err := ring.Put(t.Context(), prefix+uuids.Replace(namespace+key), []byte("new"), backend.PutOptions{})
+				require.NoError(t, err)
+			}
+			require.NoError(t, s.catchUp(t.Context()))
+		}
+		change(append(copies, hostkeys.Keyring)...)
+		require.Empty(t, valueOf(t, s, namespace+"core/root-key"))
+		change(hostkeys.StoredRootKey)
+		for _, key := range append(copies, hostkeys.StoredRootKey) {
+			require.Equal(t, "new", valueOf(t, s, namespace+key), key)
+		}
+	}
+}
