@@ -38,28 +38,16 @@ The server revokes no lease, and cannot write to the ring. It records requests w
 cluster's audit devices. Nothing remains of it when the command ends, or is killed.
 
 Run the command with sudo, on a machine whose server uses the PostgreSQL socket. It takes
-that server's program, user, variables and seal. Elsewhere, give -server and -config; your
+that server's program, user, variables and settings. Elsewhere, give -server and -config; your
 own variables and user then apply, except that root gives way to the package's user.
-Without auto-unseal, you need the unseal keys.
+You need the unseal keys, unless the server has auto-unseal, and those of each namespace
+above the mount that has its own seal.
 
 With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore. Without
 -at, give a snapshot's FILE instead. snapshot log shows the time and the mount's UUID.
 ` + ownFilesHelp
 
 const secretAddressNotice = "Keep the address to yourself. This server stays unsealed if you seal the real one.\n"
-
-// openUsage is formatted with the result of clientCommand, and the server's program.
-// With kv get, -field=data would select a field of the secret if that had this name.
-// On a mount of kv version 2, the second read returns no data. Without "// empty", kv put would store that as a new version.
-const openUsage = `Copy a secret of kv version 2 to the real server with:
-
-    %[1]s read -format=json -field=data MOUNT/data/NAME | %[2]s kv put MOUNT/NAME -
-
-For kv version 1, use the following. Before version 1.7, jq rounds JSON numbers that have more than 15 digits.
-
-    %[1]s read -format=json MOUNT/NAME | jq '.data // empty' | %[2]s kv put MOUNT/NAME -
-
-`
 
 // mountArgument captures a UUID or its beginning, also in the prefix that snapshot revert takes.
 var mountArgument = regexp.MustCompile(`^(?:(?:.*/)?logical/)?([0-9a-f]{8}(?:-[0-9a-f-]{0,27})?)/?$`)
@@ -76,7 +64,7 @@ func newSnapshotOpen(s *streams) *command {
 	c.flags.Func("prefix", "The cluster's postgres_prefix, as a `FOLDER`\nDefault: the prefix of this machine's agent, or of the ring's only cluster",
 		func(v string) error { o.prefix = &v; return nil })
 	c.flags.StringVar(&o.program, "server", "", "Run this `PROGRAM`, such as vault or bao; requires -config")
-	c.flags.Func("config", "Take the seal from this `PATH`, a file or directory of the server's configuration; can be repeated",
+	c.flags.Func("config", "Take the seal and other settings from this `PATH`, a file or directory of the server's configuration; can be repeated",
 		func(v string) error { o.configs = append(o.configs, v); return nil })
 	c.flags.IntVar(&o.port, "port", 0, "Listen on this `PORT` of 127.0.0.1\nDefault: any free one")
 	c.flags.DurationVar(&o.lifetime, "for", time.Hour, "Stop the server after this `DURATION`\nDefault: 1h")
@@ -229,7 +217,7 @@ func (o *openCommand) addPast(ctx context.Context, location string, storage *thr
 	mount, err := storage.Check()
 	switch {
 	case errors.Is(err, throwaway.ErrNoMount):
-		err = fmt.Errorf("%w. Check the time and the UUID with chord-plugin snapshot log", err)
+		err = fmt.Errorf("%w. Check the time with chord-plugin snapshot log, and the UUID there or with vault secrets list -detailed", err)
 	case errors.Is(err, throwaway.ErrReachesOutside) && o.anyEngine:
 		err = nil
 	case errors.Is(err, throwaway.ErrReachesOutside):
@@ -247,6 +235,10 @@ func (o *openCommand) addPast(ctx context.Context, location string, storage *thr
 
 // serve runs the server until the operator is done.
 func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, storage *throwaway.Storage, at time.Time) error {
+	namespaces, err := storage.Namespaces(ctx)
+	if err != nil {
+		return err
+	}
 	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(o.port)))
 	if err != nil {
 		return usagef("-port: %v", err)
@@ -262,7 +254,7 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 		Server: server, Storage: storage, Listener: l, AllowWrites: o.allowWrites, Log: o.stderr,
 		Ready: func(address string, sealed bool) error {
 			wasReady = true
-			return o.printAddress(filepath.Base(server.Program), address, at, sealed)
+			return o.printAddress(openSteps{program: filepath.Base(server.Program), address: address, sealed: sealed, namespaces: namespaces}, at)
 		},
 	})
 	if errors.Is(err, throwaway.ErrAudit) {
@@ -275,28 +267,14 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 	return nil
 }
 
-func (o *openCommand) printAddress(program, address string, at time.Time, sealed bool) error {
+func (o *openCommand) printAddress(steps openSteps, at time.Time) error {
 	fmt.Fprint(o.stderr, secretAddressNotice)
 	if o.json {
-		return printJSON(o.stdout, map[string]any{"address": address, "mount": o.mount, "point": at.UTC(), "sealed": sealed})
+		return printJSON(o.stdout, map[string]any{"address": steps.address, "mount": o.mount, "point": at.UTC(), "sealed": steps.sealed})
 	}
 	fmt.Fprintf(o.stderr, "The mount %s is open as of %s. Press Ctrl-C when you are done; the server stops after %s at the latest.\n",
 		o.mount, points.FormatTime(at), printable.Duration(o.lifetime))
-	client := clientCommand(program, address)
-	if sealed {
-		fmt.Fprintf(o.stderr, "Unseal it with today's keys:\n\n    %s operator unseal\n\n", client)
-	}
-	fmt.Fprintf(o.stderr, openUsage, client, program)
-	_, err := fmt.Fprintln(o.stdout, address)
+	steps.print(o.stderr)
+	_, err := fmt.Fprintln(o.stdout, steps.address)
 	return err
-}
-
-// clientCommand returns the beginning of a command line that talks to the throw-away server. The address is in a variable,
-// because it has a secret, and ps shows the arguments of a process to every user.
-func clientCommand(program, address string) string {
-	variable := "VAULT_ADDR"
-	if throwaway.IsOpenBao(program) {
-		variable = "BAO_ADDR" // OpenBao reads both, and prefers this one.
-	}
-	return variable + "=" + address + " " + program
 }

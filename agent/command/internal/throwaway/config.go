@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -32,9 +33,28 @@ disable_clustering = true
 disable_cache      = true
 `
 
-// sealSettings are all that is taken from the real server's configuration, apart from its audit devices. OpenBao may have
-// its seal in a plugin.
-var sealSettings = []string{"seal", "kms_library", "plugin_directory", "plugin"}
+// openBaoConfig follows ownConfig for OpenBao, because Vault would warn of these settings. Until it is active, a server that
+// reads as a standby looks for another. Registering the plugins again would fail on a machine that lacks one.
+const openBaoConfig = `disable_standby_reads = true
+plugin_auto_register  = false
+`
+
+// Each release adds settings, and any plain one may decide rights, as unsafe_cross_namespace_identity does. Blocks are what
+// connects a server to other systems. So the throw-away server gets all plain settings but localSetting, and no blocks but
+// these. OpenBao may have its seal in a plugin.
+var takenBlocks = []string{"seal", "kms_library", "plugin", "audit"}
+
+// localSetting matches the plain settings that say where the real server listens or writes, or that ownConfig and environ replace.
+var localSetting = regexp.MustCompile(`^log_|_(?:addr|file|(?:scan|trace)_directory)$|^plugin_auto_|^disable_(?:cache|clustering|mlock|standby_reads)$`)
+
+// isTaken reports whether the throw-away server gets a top-level setting of the real one.
+func isTaken(name string, isBlock, withAudit bool) bool {
+	name = strings.ToLower(name)
+	if isBlock {
+		return slices.Contains(takenBlocks, name) && (withAudit || name != "audit")
+	}
+	return !localSetting.MatchString(name)
+}
 
 // overridingVariable matches the variables that would override ownConfig, or speak to the real server's supervisor.
 var overridingVariable = regexp.MustCompile(`^(?:PG[A-Z]+|NOTIFY_SOCKET|JOURNAL_STREAM|(?:LISTEN|WATCHDOG)_[A-Z]+|` +
@@ -70,16 +90,12 @@ func (s *Server) excerpts(withAudit bool) (all [][]byte, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	settings := slices.Clone(sealSettings)
-	if withAudit {
-		settings = append(settings, "audit", "allow_audit_log_prefixing")
-	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
-		excerpt, err := excerptOf(text, settings)
+		excerpt, err := excerptOf(text, withAudit)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
@@ -116,8 +132,8 @@ func (s *Server) configFiles() (files []string, _ error) {
 	return files, nil
 }
 
-// excerptOf returns the named settings of a file in HCL or JSON.
-func excerptOf(text []byte, settings []string) (_ []byte, err error) {
+// excerptOf returns the settings of a file in HCL or JSON that are taken.
+func excerptOf(text []byte, withAudit bool) (_ []byte, err error) {
 	defer func() {
 		if why := recover(); why != nil { // The parser panics on some malformed text.
 			err = fmt.Errorf("the file is neither HCL nor JSON: %v", why)
@@ -125,7 +141,7 @@ func excerptOf(text []byte, settings []string) (_ []byte, err error) {
 	}()
 	text = textfile.Decode(text)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		return excerptOfJSON(text, settings)
+		return excerptOfJSON(text, withAudit)
 	}
 	file, err := hcl.ParseBytes(text)
 	if err != nil {
@@ -137,7 +153,7 @@ func excerptOf(text []byte, settings []string) (_ []byte, err error) {
 	}
 	var kept ast.ObjectList
 	for _, item := range all.Items {
-		if slices.Contains(settings, keyOf(item, 0)) && !isEnginePlugin(keyOf(item, 0), keyOf(item, 1)) {
+		if isTaken(fmt.Sprint(item.Keys[0].Token.Value()), hasBlock(item.Val), withAudit) {
 			kept.Add(item)
 		}
 	}
@@ -146,31 +162,21 @@ func excerptOf(text []byte, settings []string) (_ []byte, err error) {
 	return append(out.Bytes(), '\n'), err
 }
 
-func keyOf(item *ast.ObjectItem, i int) string {
-	if i >= len(item.Keys) {
-		return ""
-	}
-	return strings.ToLower(fmt.Sprint(item.Keys[i].Token.Value()))
+// hasBlock reports whether a value is a block, or a list with one.
+func hasBlock(value ast.Node) bool {
+	list, isList := value.(*ast.ListType)
+	_, isBlock := value.(*ast.ObjectType)
+	return isBlock || isList && slices.ContainsFunc(list.List, hasBlock)
 }
 
-// isEnginePlugin reports whether a block declares a plugin that is no seal. The server might download it.
-func isEnginePlugin(setting, kind string) bool { return setting == "plugin" && kind != "kms" }
-
-func excerptOfJSON(text []byte, settings []string) ([]byte, error) {
+func excerptOfJSON(text []byte, withAudit bool) ([]byte, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
 		return nil, err
 	}
-	kept := map[string]any{}
-	for name, value := range all {
-		if slices.Contains(settings, strings.ToLower(name)) {
-			kept[name] = value
-		}
-	}
-	var plugins struct{ KMS json.RawMessage }
-	delete(kept, "plugin")
-	if json.Unmarshal(all["plugin"], &plugins) == nil && plugins.KMS != nil {
-		kept["plugin"] = map[string]any{"kms": plugins.KMS}
-	}
-	return json.Marshal(kept)
+	maps.DeleteFunc(all, func(name string, value json.RawMessage) bool {
+		isBlock := bytes.HasPrefix(bytes.TrimLeft(value, "[ \t\r\n"), []byte("{"))
+		return !isTaken(name, isBlock, withAudit)
+	})
+	return json.Marshal(all)
 }

@@ -17,18 +17,27 @@ storage "raft" { path = "/data" }
 listener "tcp" { address = "0.0.0.0:8200" }
 service_registration "consul" {}
 telemetry { statsd_address = "127.0.0.1:8125" }
-plugin "secret" "ldap" { image = "ldap" }
 plugin "kms" "hsm" { command = "hsm" }
 seal "transit" {
   token = "a}b\"c" # the seal's own
 }
+cloud = { client_id = "a" }
+unsafe_cross_namespace_identity = true
+setting_of_a_later_release = ["a"]
+plugin_directory = "/plugins"
+plugin_auto_download = true
+cluster_addr = "https://10.0.0.1:8201"
+pid_file = "/run/vault.pid"
+log_file = "/vault.log"
 audit "file" "main" { options { file_path = "/audit.log" } }
 `
-	serverJSON = `{"storage": {"raft": {}}, "service_registration": {"consul": {}}, "seal": {"transit": {"token": "a}b\"c"}},
-"plugin": {"secret": {"ldap": {"image": "ldap"}}, "kms": {"hsm": {"command": "hsm"}}}, "audit": {"file": {"main": {"description": "d"}}}}`
+	serverJSON = `{"storage": {"raft": {}}, "service_registration": [ {"consul": {}}], "seal": {"transit": {"token": "a}b\"c"}},
+"unsafe_cross_namespace_identity": true, "setting_of_a_later_release": ["a"], "plugin_directory": "/plugins",
+"plugin_auto_download": true, "cluster_addr": "https://10.0.0.1:8201", "PID_file": "/run/vault.pid", "log_file": "/vault.log",
+"plugin": {"kms": {"hsm": {"command": "hsm"}}}, "audit": {"file": {"main": {"description": "d"}}}}`
 )
 
-func TestOnlyTheSealAndTheAuditDevicesAreTaken(t *testing.T) {
+func TestSettingsThatReachOutsideAreLeftOut(t *testing.T) {
 	for name, text := range map[string]string{"vault.hcl": serverHCL, "vault.json": serverJSON} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -45,6 +54,8 @@ func TestOnlyTheSealAndTheAuditDevicesAreTaken(t *testing.T) {
 			require.Equal(t, map[string]any{
 				"seal":   blocks{{"transit": blocks{{"token": `a}b"c`}}}},
 				"plugin": blocks{{"kms": blocks{{"hsm": blocks{{"command": "hsm"}}}}}},
+
+				"unsafe_cross_namespace_identity": true, "setting_of_a_later_release": []any{"a"}, "plugin_directory": "/plugins",
 			}, taken, name)
 		}
 	}
@@ -52,7 +63,7 @@ func TestOnlyTheSealAndTheAuditDevicesAreTaken(t *testing.T) {
 
 func TestMalformedConfigurationIsAnError(t *testing.T) {
 	for _, text := range []string{`seal "transit" {`, `{"seal": `, `"\700" {}`} {
-		_, err := excerptOf([]byte(text), sealSettings)
+		_, err := excerptOf([]byte(text), true)
 		require.Error(t, err, text)
 	}
 }
@@ -75,11 +86,11 @@ func TestRunningServerIsUnderstood(t *testing.T) {
 
 func TestSavedConfiguration(t *testing.T) {
 	for _, text := range []string{"seal \"transit\" {\n  key_name = \"größe\"\n}\n", `{"seal": {"transit": {"key_name": "größe"}}}` + "\n"} {
-		want, err := excerptOf([]byte(text), sealSettings)
+		want, err := excerptOf([]byte(text), true)
 		require.NoError(t, err)
 		require.Contains(t, string(want), "größe")
 		for name, saved := range savedtext.Forms(text) {
-			got, err := excerptOf([]byte(saved), sealSettings)
+			got, err := excerptOf([]byte(saved), true)
 			require.NoError(t, err, name)
 			require.Equal(t, string(want), string(got), name)
 		}

@@ -6,9 +6,9 @@
 //   - It reads tokens and policies from the ring for each request, and reloads after a change of an entity or a group, so it
 //     honors no right that was taken away.
 //   - Its address has a secret, so it does not serve the other users of its machine.
-//   - Its configuration has only the seal and the audit devices of the real server, so it announces itself nowhere.
+//   - Of the real server's blocks, it has only the seal, the plugins and the audit devices, so it announces itself nowhere.
 //   - Its writes stay in this process, whose access to the ring has no method that writes.
 //
 // storage.go selects the keys, and follow.go keeps them current. config.go derives the configuration, and run.go starts the
-// server behind the proxy of proxy.go.
+// server behind the proxy of proxy.go. reopen.go keeps the namespaces with their own seals usable.
 package throwaway

@@ -4,9 +4,9 @@ import (
 	"context"
 	"crypto/subtle"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httputil"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,21 +18,20 @@ const refusedWrite = "this server is a copy of the past, and a change would be l
 
 const refusedAddress = "this is a throw-away server; use the full address that chord-plugin snapshot open printed"
 
-var (
-	readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
-	// unsealPath also matches the route that unseals a namespace with its own seal.
-	unsealPath = regexp.MustCompile(`^/v1/(?:sys|(?:[^/]+/)*sys/namespaces/[^/]+)/unseal$`)
-)
+const unsealPath = "/v1/sys/unseal"
+
+var readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
 
 // newProxy returns the handler of the address that the operator gets. It refuses writes, because an operator who has
 // forgotten to change the address back would believe that the secret is restored.
-func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool) http.Handler {
+func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool, log io.Writer) http.Handler {
 	client := &http.Client{Transport: toServer}
+	namespaces := &reopener{toServer: toServer, log: log}
 	proxy := &httputil.ReverseProxy{
-		Transport: toServer,
+		Transport: namespaces,
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", serverHost },
 		ModifyResponse: func(resp *http.Response) error {
-			if resp.Request.URL.Path == "/v1/sys/unseal" {
+			if resp.Request.URL.Path == unsealPath {
 				return awaitActive(resp.Request.Context(), client, storage)
 			}
 			return nil
@@ -42,7 +41,8 @@ func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool) ht
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !allowWrites && !slices.Contains(readMethods, r.Method) && !unsealPath.MatchString(r.URL.Path) {
+		unseals := r.URL.Path == unsealPath || namespaceUnsealPath.MatchString(r.URL.Path)
+		if !allowWrites && !slices.Contains(readMethods, r.Method) && !unseals {
 			respondError(w, http.StatusMethodNotAllowed, refusedWrite)
 			return
 		}
@@ -54,6 +54,7 @@ func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool) ht
 			respondError(w, http.StatusServiceUnavailable, "today's rights are unknown: "+err.Error())
 			return
 		}
+		namespaces.reopen(r.Context(), storage.activeSession(r.Context()))
 		proxy.ServeHTTP(w, r)
 	})
 }

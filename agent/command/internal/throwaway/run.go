@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -35,6 +36,9 @@ const (
 	// auditFailure is in the message with which both hosts give up becoming active, before they try again.
 	auditFailure = "failed to setup audit table"
 )
+
+// endOfTerm matches what both hosts log when catchUp has ended their term.
+var endOfTerm = regexp.MustCompile(`core: (?:leadership lost|clearing leader advertisement failed)`)
 
 // ErrAudit is the error of a server that cannot become active without its audit devices.
 var ErrAudit = errors.New("the server cannot use the cluster's audit devices")
@@ -93,7 +97,7 @@ func Run(ctx context.Context, o Options) error {
 		_ = os.Remove(config) // It may have the seal's credentials. At worst, it goes with the directory.
 	}
 	secret := rand.Text()
-	proxy := &http.Server{Handler: behindSecret(secret, newProxy(toServer, o.Storage, o.AllowWrites)), ReadHeaderTimeout: time.Minute}
+	proxy := &http.Server{Handler: behindSecret(secret, newProxy(toServer, o.Storage, o.AllowWrites, o.Log)), ReadHeaderTimeout: time.Minute}
 	defer proxy.Close() // only reports the listener's error
 	running.Go(func() { cancel(proxy.Serve(o.Listener)) })
 	if err := o.Ready("http://"+o.Listener.Addr().String()+"/"+secret, sealed); err != nil {
@@ -109,8 +113,11 @@ func (o Options) writeConfigs(dir *workDir) (paths []string, _ error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the server's configuration: %w", err)
 	}
-	texts = append(texts, fmt.Appendf(nil, ownConfig, dir.path, filepath.Join(dir.path, serverSocket), "http://"+o.Listener.Addr().String()))
-	for i, text := range texts {
+	own := fmt.Appendf(nil, ownConfig, dir.path, filepath.Join(dir.path, serverSocket), "http://"+o.Listener.Addr().String())
+	if IsOpenBao(o.Server.Program) {
+		own = append(own, openBaoConfig...)
+	}
+	for i, text := range append(texts, own) {
 		path := filepath.Join(dir.path, fmt.Sprintf("%d.hcl", i)) // The hosts recognize JSON by its content.
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			return nil, err
@@ -160,7 +167,7 @@ func (o Options) start(dir *workDir, configs []string, fail func(error)) (wait f
 			if strings.Contains(line, auditFailure) {
 				fail(ErrAudit)
 			}
-			return true
+			return !endOfTerm.MatchString(line)
 		})
 		banner.Wait()
 		if err := cmd.Wait(); err != nil {

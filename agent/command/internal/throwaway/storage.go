@@ -67,6 +67,9 @@ type Storage struct {
 	// mounts has the UUIDs of the past mounts that match. outsideKey and identityKey are keys of theirs, or empty.
 	mounts                  []string
 	outsideKey, identityKey string
+	// namespace is the folder of their namespace, and parents has that of each past namespace's parent.
+	namespace string
+	parents   map[string]string
 
 	// mu keeps an earlier read of a live key from replacing a later one. indexes has the ring's modify index of each live
 	// key that the Store has got.
@@ -86,7 +89,7 @@ func NewStorage(ctx context.Context, c Contents) (*Storage, error) {
 	limits := backend.DefaultLimits()
 	limits.MaxValueSize = maxValueSize
 	s := &Storage{
-		Store: memory.New(limits), contents: c,
+		Store: memory.New(limits), contents: c, parents: map[string]string{},
 		namespaces: map[string]bool{}, tables: map[string][]byte{}, indexes: map[string]uint64{}, loaded: map[string]uint64{},
 	}
 	if err := s.copyToday(ctx); err != nil {
@@ -227,7 +230,11 @@ func (s *Storage) AddPast(ctx context.Context, key string, value []byte) error {
 		return nil
 	}
 	key = strings.TrimPrefix(key, s.contents.Prefix)
-	_, inNamespace := hostkeys.SplitNamespace(key)
+	namespace, inNamespace := hostkeys.SplitNamespace(key)
+	child, isNamespace := strings.CutPrefix(inNamespace, hostkeys.NamespaceTable)
+	if isNamespace {
+		s.parents[hostkeys.Namespaces+child+"/"] = namespace
+	}
 	switch current, exists := s.tables[key]; {
 	case hostkeys.InMountTable(inNamespace):
 		s.mountsDiffer = s.mountsDiffer || !bytes.Equal(current, value)
@@ -235,6 +242,7 @@ func (s *Storage) AddPast(ctx context.Context, key string, value []byte) error {
 		value = current
 	}
 	if mount, inMount := hostkeys.SplitMount(inNamespace); mount != "" {
+		s.namespace = namespace
 		s.examine(mount, inMount)
 	}
 	return s.put(ctx, key, value)
@@ -255,6 +263,21 @@ func (s *Storage) examine(mount, key string) {
 
 // MountsDiffer reports whether a mount may have had another path in the past, at which other policies apply.
 func (s *Storage) MountsDiffer() bool { return s.mountsDiffer }
+
+// A Namespace is one level of the path to a mount. Its name is encrypted.
+type Namespace struct{ HasOwnSeal bool }
+
+// Namespaces returns the namespaces above the past mount, from the top, and without the root.
+func (s *Storage) Namespaces(ctx context.Context) (path []Namespace, _ error) {
+	for folder := s.namespace; folder != "" && len(path) <= len(s.parents); folder = s.parents[folder] {
+		keyring, err := s.Store.Get(ctx, folder+hostkeys.Keyring, backend.GetOptions{})
+		if err != nil {
+			return nil, err
+		}
+		path = slices.Insert(path, 0, Namespace{HasOwnSeal: keyring != nil})
+	}
+	return path, nil
+}
 
 // Check returns the UUID of the past mount, and an error unless that is safe to open.
 func (s *Storage) Check() (mount string, _ error) {

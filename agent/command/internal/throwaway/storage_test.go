@@ -146,3 +146,17 @@ func TestOnlyHarmlessMountsPass(t *testing.T) {
 	_, err = NewStorage(t.Context(), Contents{Ring: ring})
 	require.ErrorContains(t, err, "check -prefix")
 }
+
+func TestNamespacesAboveTheMount(t *testing.T) {
+	ring := newRing(t, "core/keyring", "namespaces/KEPT/core/keyring")
+	for folder, want := range map[string][]Namespace{
+		"":                 nil,
+		"namespaces/KEPT/": {{HasOwnSeal: true}},
+		"namespaces/GONE/": {{HasOwnSeal: true}, {}},
+	} {
+		s := open(t, Contents{Ring: ring, Mount: "11111111"}, "core/namespaces/KEPT", "namespaces/KEPT/core/namespaces/GONE", folder+"logical/KV/a")
+		got, err := s.Namespaces(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, got, folder)
+	}
+}
