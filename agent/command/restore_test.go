@@ -316,7 +316,7 @@ func TestRestoreOfAnEarlierPointThanRequested(t *testing.T) {
 		t.Run(args, func(t *testing.T) {
 			code, out := (&restoredRing{status: ringadmin.Status{RingID: otherRing}}).restore(t.Context(), t, args)
 			require.Zero(t, code, out)
-			require.Equal(t, want.warns, strings.Contains(out, "the increments do not explain that"), out)
+			require.Equal(t, want.warns, strings.Contains(out, "there are only snapshots"), out)
 			require.Equal(t, want.keeps, len(filesWithEarlierKeys()) == 1, out)
 		})
 	}
@@ -327,7 +327,7 @@ func TestRevertToAnEarlierPointThanRequested(t *testing.T) {
 	for args, stops := range map[string]bool{revert: false, revert + " -apply": true, revert + " -apply -yes": false} {
 		t.Run(args, func(t *testing.T) {
 			code, out := (&restoredRing{}).run(t.Context(), t, args)
-			require.Contains(t, out, "the increments do not explain that")
+			require.Contains(t, out, "there are only snapshots")
 			require.Equal(t, stops, code != 0, out)
 			require.Equal(t, stops, strings.Contains(out, "nothing was changed; add -yes"), out)
 		})
@@ -387,7 +387,7 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"a mistyped time":       {&restoredRing{}, "-replace -at yesteryear target", "yesteryear"},
 		"a missing target":      {&restoredRing{}, "-replace -at latest missing", "nothing was changed"},
 		"a truncated point":     {&restoredRing{}, "-replace -take-over -at latest cut", "nothing was changed"},
-		"a point far too early": {&restoredRing{}, "-replace -take-over -at 10m target", "the increments do not explain that"},
+		"a point far too early": {&restoredRing{}, "-replace -take-over -at 10m target", "there are only snapshots"},
 		"no status":             {&restoredRing{statusErr: injected(backend.Internal)}, "-replace -at latest target", "injected failure"},
 
 		"a file over a standby":         {standbyAt("bbbbbbbb", time.Minute), "ring.snap", "the ring is a standby"},

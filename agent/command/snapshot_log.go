@@ -31,6 +31,10 @@ are encrypted, but vault kv metadata get shows when a secret was written.
 DIR is the snapshot_dir of a ring. TIME is as for snapshot restore -at.
 ` + ownFilesHelp
 
+const onlySnapshotsNotice = `There are only snapshots here, so a newer change appears with the next one. To get back what has been
+lost since the last, use -at %s. vault secrets list -detailed shows the mount's UUID.
+`
+
 func newSnapshotLog(s *streams) *command {
 	c := newCommand(s, "snapshot log", "[DIR]", "Show when keys changed or vanished, by mount")
 	c.text, c.maxArgs = logText, 1
@@ -84,8 +88,8 @@ func (l *logCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	if l.log.Only != "" && l.log.IsEmpty() {
-		return fmt.Errorf("-mount %q: no mount or folder has that in its name. A mount's name is its UUID, "+
-			"which vault secrets list -detailed shows", l.log.Only)
+		return fmt.Errorf("-mount %q: no mount or folder has that in its name, up to the point %s. A mount's name is its UUID, "+
+			"which vault secrets list -detailed shows in its namespace", l.log.Only, points.FormatTime(end.At))
 	}
 	folders := l.log.Folders()
 	if l.json {
@@ -93,7 +97,16 @@ func (l *logCommand) run(ctx context.Context, args []string) error {
 	}
 	fmt.Fprintf(l.stderr, "from %s to the point %s, %v ago\n", points.FormatTime(start), points.FormatTime(end.At), time.Since(end.At).Round(time.Second))
 	if len(folders) == 0 {
-		fmt.Fprintln(l.stderr, "no such changes were saved in that time. A newer change appears with the next increment; for others, see -from and -all")
+		fmt.Fprintln(l.stderr, "no such changes were saved in that time; for others, see -from, -to and -all")
+	}
+	switch {
+	case !span.To.IsZero():
+	case !catalog.HasIncrements():
+		fmt.Fprintf(l.stderr, onlySnapshotsNotice, points.FormatTime(end.At))
+	case !catalog.ExplainsGap(end, time.Now()):
+		fmt.Fprintln(l.stderr, "warning: the next increment is overdue, so later changes are missing. Check chord-plugin status, and the location")
+	case len(folders) == 0:
+		fmt.Fprintln(l.stderr, "A newer change appears with the next increment.")
 	}
 	return printLog(l.stdout, folders)
 }

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/agent/internal/ringdir"
@@ -20,8 +20,8 @@ import (
 
 // ownFilesHelp is a paragraph for the commands that call locate.
 const ownFilesHelp = `Without DIR, the command asks the ring where it saves. It then takes the bucket's variables
-from init's directory or from this machine's agent, unless you have set any. In init's
-directory, it also finds backup.key.`
+from init's directory or from this machine's agent, unless you have chosen credentials with
+your own. In init's directory, it also finds backup.key.`
 
 // locate returns the only argument, or else the result of useOwnFiles.
 func (in *pointInput) locate(ctx context.Context, a *clientFlags, args []string) (string, error) {
@@ -68,14 +68,28 @@ func (in *pointInput) useOwnFiles(ctx context.Context, a *clientFlags) (location
 	return saver.Target, a.loadBucketEnv(filepath.Join(called.ringDir, ringdir.BucketEnvFile))
 }
 
-// loadBucketEnv sets the variables in a file, if there is one. It never mixes them with the user's own.
+// ownCredentials matches the variables with which a user chooses credentials, unlike AWS_REGION or AWS_PAGER.
+var ownCredentials = regexp.MustCompile(`^(AWS_(?:ACCESS_KEY_ID|PROFILE|SHARED_CREDENTIALS_FILE|WEB_IDENTITY_TOKEN_FILE|CONTAINER_CREDENTIALS_\w+))=.`)
+
+// loadBucketEnv sets the variables in a file, if there is one, unless the user has chosen other credentials.
 func (s *streams) loadBucketEnv(path string) error {
-	if slices.ContainsFunc(s.environ, func(v string) bool { return strings.HasPrefix(v, "AWS_") }) {
-		return nil
-	}
 	variables, err := ringdir.ReadBucketEnv(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	for _, v := range s.environ {
+		own := ownCredentials.FindStringSubmatch(v)
+		if own != nil {
+			fmt.Fprintf(s.stderr, "using your own variables for the bucket instead of %s, because %s is set\n", path, own[1])
+			return nil
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w. To do without that file, name the bucket", err)
+	}
+	if slices.ContainsFunc(variables, func(v ringdir.Variable) bool { return v.Name == "AWS_ACCESS_KEY_ID" }) {
+		// These would be combined with the file's keys, or send them elsewhere.
+		err = errors.Join(os.Unsetenv("AWS_SESSION_TOKEN"), os.Unsetenv("AWS_ENDPOINT_URL"), os.Unsetenv("AWS_ENDPOINT_URL_S3"))
 	}
 	for _, v := range variables {
 		err = errors.Join(err, os.Setenv(v.Name, v.Value))

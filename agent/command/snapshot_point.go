@@ -23,8 +23,8 @@ a time zone unless the local one is UTC. If the ring saved nothing shortly befor
 time, the command asks before it changes any key. Merging the files takes temporary
 space of twice the data.`
 
-// gapWarning is formatted with the length of the gap, and the time of the point.
-const gapWarning = `warning: the last point is %v before the requested time, and the increments do not explain that.
+// gapWarning is formatted with the length of the gap, its reason, and the time of the point.
+const gapWarning = `warning: the last point is %v before the requested time, %s.
 It lacks the changes in between. Check the time and the location, or choose that point with -at %s.
 `
 
@@ -158,9 +158,14 @@ func (in *pointInput) printPoint(c *points.Catalog, p *points.Point, at time.Tim
 	}
 	fmt.Fprintln(in.stderr, printable.Line(text))
 	in.hasGap = !at.IsZero() && !c.ExplainsGap(p, at)
-	if in.hasGap {
-		fmt.Fprintf(in.stderr, gapWarning, at.Sub(p.At).Round(time.Second), points.FormatTime(p.At))
+	if !in.hasGap {
+		return
 	}
+	reason := "and there are only snapshots"
+	if c.HasIncrements() {
+		reason = "and the increments do not explain that"
+	}
+	fmt.Fprintf(in.stderr, gapWarning, at.Sub(p.At).Round(time.Second), reason, points.FormatTime(p.At))
 }
 
 // confirmGap asks before a point replaces keys, if that would undo more than was asked.

@@ -19,6 +19,9 @@ func (c *Catalog) ExplainsGap(p *Point, at time.Time) bool {
 	return at.Sub(p.At) <= pace+pace/10
 }
 
+// HasIncrements reports whether any of the listed files is an increment.
+func (c *Catalog) HasIncrements() bool { return c.hasIncrementUntil(time.Time{}) }
+
 // paceBefore returns the shortest time between two of the last increments up to a point, or 0. A longer one may be a gap.
 func (c *Catalog) paceBefore(p *Point) (pace time.Duration) {
 	for range paceSamples {
