@@ -147,10 +147,13 @@ func (u *undo) open(at time.Time, args ...string) *throwaway {
 }
 
 // advice returns the command line with which snapshot open says to copy a secret.
-func (c *throwaway) advice() string {
+func (c *throwaway) advice() string { return c.printed("read .*/data/") }
+
+// printed returns the first printed command whose arguments begin with a pattern.
+func (c *throwaway) printed(pattern string) string {
 	text, err := os.ReadFile(c.stderr)
 	c.must(err)
-	line := regexp.MustCompile(`(?m)^ +\w+_ADDR=\S+ \S+ read .*/data/.*$`).FindString(string(text))
+	line := regexp.MustCompile(`(?m)^ +\w+_ADDR=\S+ \S+ ` + pattern + `.*$`).FindString(string(text))
 	require.Equal(c, 1, strings.Count(line, c.address), "the address must be in a variable, and in no argument:\n%s", text)
 	return line
 }

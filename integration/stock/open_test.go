@@ -3,7 +3,10 @@
 package stock
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -110,6 +113,7 @@ func TestOpenBesideALiveLease(t *testing.T) {
 	require.Contains(t, string(recorded), "only-there", "the audit log lacks the requests to a throw-away server")
 	if product == "OpenBao" {
 		u.openInNamespaces()
+		u.openBelowOwnSeal()
 	}
 }
 
@@ -137,6 +141,8 @@ func TestTwoSecretsComeBack(t *testing.T) {
 		copied := u.open(log.Folders[0].Changes[0].After, "-mount", log.Folders[0].Mount)
 		copied.unseal()
 		u.do(http.MethodPost, "sys/rotate", nil)
+		copied.require(http.StatusOK, u.newToken("default"), http.MethodGet, "auth/token/lookup-self", nil)
+		u.rekey()
 		copied.require(http.StatusOK, u.newToken("default"), http.MethodGet, "auth/token/lookup-self", nil)
 		// Vault deletes a secret's versions before its metadata, and a point can fall between them.
 		if _, text := copied.send(u.vault.Root, http.MethodGet, path("deleted"), nil); strings.Contains(text, "could not find version data") {
@@ -198,6 +204,64 @@ func (u *undo) openInNamespaces() {
 	require.Contains(u, deleted.require(http.StatusOK, u.vault.Root, http.MethodGet, "deleted/kv/db", nil), `"v":"old"`)
 	deleted.require(http.StatusForbidden, ofDeleted, http.MethodGet, "deleted/auth/token/lookup-self", nil)
 	deleted.interrupt()
+}
+
+// openBelowOwnSeal types what snapshot open prints for the child of a namespace with its own seal.
+func (u *undo) openBelowOwnSeal() {
+	var created struct {
+		Data struct {
+			Keys []string `json:"key_shares"`
+		}
+	}
+	answer := u.do(http.MethodPost, "sys/namespaces/tenant", object{"seal": "seal \"shamir\" {\nshares = 1\nthreshold = 1\n}"})
+	u.must(json.Unmarshal([]byte(answer.Text), &created))
+	key := created.Data.Keys[0]
+	u.do(http.MethodPost, "sys/namespaces/tenant/unseal", object{"key": key})
+	u.do(http.MethodPost, "tenant/sys/namespaces/team", nil)
+	u.do(http.MethodPost, "tenant/team/sys/mounts/kv", object{"type": "kv", "options": object{"version": "2"}})
+	const path = "tenant/team/kv/data/db"
+	u.await("the mount", func(context.Context) error {
+		a := u.ask(u.vault.Servers[0], http.MethodPost, path, secret("old"))
+		if a.Status != http.StatusOK {
+			return errors.New(a.Text)
+		}
+		return nil
+	})
+	uuid, past := u.do(http.MethodGet, "tenant/team/sys/mounts", nil).String("data", "kv/", "uuid"), u.moment()
+	u.do(http.MethodDelete, "tenant/team/kv/metadata/db", nil)
+
+	copied := u.open(past, "-mount", uuid)
+	typed := strings.NewReplacer("=NS1/NS2", "=tenant/team", " NS1", " tenant", "MOUNT", "kv", "NAME", "db")
+	u.shell(typed.Replace(copied.printed("namespace unseal ")) + " " + key)
+	u.do(http.MethodPost, "sys/policies/acl/reloaded", object{"policy": readPolicy}) // That makes the server forget the child.
+	u.shell(typed.Replace(copied.advice()))
+	require.Equal(u, "old", u.do(http.MethodGet, path, nil).String("data", "data", "v"))
+	copied.interrupt()
+	notices, err := os.ReadFile(copied.stderr)
+	u.must(err)
+	require.NotContains(u, string(notices), "ERROR")
+}
+
+// rekey replaces the unseal keys with a single one.
+func (u *undo) rekey() {
+	route := map[string]string{"Vault": "sys/rekey", "OpenBao": "sys/rotate/root"}[product]
+	type progress struct {
+		Nonce string
+		Keys  []string
+	}
+	send := func(step string, body object) progress {
+		var answer struct {
+			progress
+			Data *progress
+		}
+		u.must(json.Unmarshal([]byte(u.do(http.MethodPut, route+step, body).Text), &answer))
+		return *cmp.Or(answer.Data, &answer.progress)
+	}
+	p := send("/init", object{"secret_shares": 1, "secret_threshold": 1})
+	for i := 0; len(p.Keys) == 0; i++ {
+		p = send("/update", object{"key": u.vault.Keys[i], "nonce": p.Nonce})
+	}
+	u.vault.Keys = p.Keys
 }
 
 func (u *undo) newToken(policy string) string {
