@@ -183,12 +183,10 @@ func (h *host) beginRead(key string) error {
 	return nil
 }
 
-// mustReload reports whether the host, which is asking for the lock's holder, must be told that there is none. That
-// statement also shows ha_enabled.
+// mustReload reports whether the host, which is asking for the lock's holder, must be told that there is none.
 func (h *host) mustReload() bool {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
-	h.markClustered()
 	if h.product != hostsql.OpenBao || !h.reloads.Take() {
 		return false
 	}

@@ -67,15 +67,14 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	return reply, c.forwardConflict(err)
 }
 
-// mayBeStandby reports whether the statement may come from a standby. A command such as operator migrate is none, and
-// neither is a server that writes.
+// mayBeStandby reports whether the statement may come from a standby, which has no transaction that writes.
 func (c *conn) mayBeStandby() bool {
 	if c.term.isWanted() || c.tx != nil && c.txWrote {
 		return false
 	}
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	return c.host.purpose == clustered || !c.host.neverActive
+	return c.host.purpose != migrating
 }
 
 // forwardConflict adds the words on which OpenBao hands a request to the active server, if a standby's read has conflicted.

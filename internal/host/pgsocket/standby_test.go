@@ -32,9 +32,7 @@ func withStandby(t *testing.T, test func(t *testing.T, ring *scriptedRing, activ
 // startBystander starts a server that does not ask for the lock, as after a step-down.
 func startBystander(t *testing.T, ring Node) *server {
 	a := startAgent(t, ring)
-	s := &server{Host: a.startHost(hostsql.OpenBao), agent: a}
-	s.position()
-	return s
+	return &server{Host: a.startHost(hostsql.OpenBao), agent: a}
 }
 
 func TestStandbyReadsNoWriteThatIsReverted(t *testing.T) {
