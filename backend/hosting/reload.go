@@ -46,6 +46,17 @@ func (r *Reloads) NoteRead(ctx context.Context, key string, began time.Time, err
 	r.hasIdentities = r.hasIdentities || err == nil
 }
 
+// NoteFound records that a standby has found a key. If that is the next key of the keyring, the standby may have read an
+// identity that it could not decrypt yet, because it handles the two changes at the same time.
+func (r *Reloads) NoteFound(key string) {
+	if !hostkeys.IsKeyringUpgrade(key) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.due = r.due || r.hasIdentities
+}
+
 // NoteOutage records that the standby may have tried to read while its storage was not running.
 func (r *Reloads) NoteOutage() {
 	r.mu.Lock()

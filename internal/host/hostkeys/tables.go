@@ -13,6 +13,11 @@ func IsShared(key string) bool {
 	return strings.HasPrefix(key, Core) && !strings.HasPrefix(key, "core/login/")
 }
 
+// IsKeyringUpgrade reports whether a key tells standbys of a rotation. They find each such key once.
+func IsKeyringUpgrade(key string) bool {
+	return strings.HasPrefix(withoutNamespace(key), Core+"upgrade/")
+}
+
 // The keys of kv version 1 can have any name, but it uses no transactions.
 var (
 	authSettings = regexp.MustCompile(`^auth/[^/]+/config(/|$)`)

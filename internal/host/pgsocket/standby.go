@@ -57,6 +57,9 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	}
 	if !c.mayBeStandby() || hostkeys.IsShared(read.Key) && !c.standbyTx.isRelayed() {
 		reply, err := c.host.readStore(ctx, c.tx, read)
+		if reply.Found && !c.term.isWanted() {
+			c.host.reloads.NoteFound(read.Key)
+		}
 		return reply, c.forwardConflict(err)
 	}
 	began := time.Now()

@@ -228,6 +228,19 @@ func TestStandbyReloadsAfterAMissedIdentity(t *testing.T) {
 	})
 }
 
+func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		const upgrade = "core/upgrade/1"
+		require.Equal(t, "missing", standby.read(identityBucket))
+		require.Equal(t, "missing", standby.read(upgrade))
+		require.True(t, standby.findsActive())
+		require.NoError(t, active.Put(t.Context(), upgrade, []byte("key")))
+		require.Equal(t, "key", standby.read(upgrade))
+		require.False(t, standby.findsActive())
+		require.True(t, standby.findsActive())
+	})
+}
+
 func TestStandbyReloadsAfterItsAgentsRestart(t *testing.T) {
 	for product, reloads := range map[string]bool{hostsql.OpenBao: true, hostsql.Vault: false} {
 		synctest.Test(t, func(t *testing.T) {
