@@ -146,7 +146,8 @@ func TestClustersShareARing(t *testing.T) {
 		ring := newRing(t)
 		first := startActive(t, confinedRing{ring, t}, hostsql.OpenBao)
 		other := &agent{t: t, cfg: first.agent.cfg}
-		other.cfg.Node, other.cfg.Prefix = ring, "other/"
+		relay := newRelay(t)
+		other.cfg.Node, other.cfg.Prefix, other.cfg.Agent, other.cfg.Relay = ring, "other/", relay.name, relay
 		other.start()
 		t.Cleanup(other.stop)
 		second := campaign(other, other.startHost(hostsql.OpenBao))
