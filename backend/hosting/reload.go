@@ -10,67 +10,88 @@ import (
 )
 
 // A standby of OpenBao 2.7 keeps all entities and groups in memory, and reads one again when the active server has
-// changed it. If that read fails or takes two seconds, the standby grants the old rights until the next failover. But
-// it loads everything anew once it has found no active server, so its storage reports the lock as free once.
+// changed it. If that read fails or takes two seconds, the standby grants the old rights until the next failover. It also
+// goes on serving from its caches while it is cut off. But it stops once it has found no active server, and loads everything
+// anew when there is one again. So Lock.Value reports the lock as free once.
 
 const (
 	// slowIdentityRead may have cost the standby its deadline, which covers more than one read.
 	slowIdentityRead = time.Second
+	// servingValueTimeout is how long a standby that serves reads may go on without an answer about the lock. It asks every 2.5 s.
+	servingValueTimeout = 2 * time.Second
 	// minReloadInterval limits the harm of reloads. Each fails the requests that the standby is forwarding.
 	minReloadInterval = 10 * time.Second
 )
 
-// Reloads decides when a standby must load everything anew. It is safe for concurrent use.
-type Reloads struct {
+// reloads decides when a standby must load everything anew. It is safe for concurrent use.
+type reloads struct {
 	mu sync.Mutex
-	// hasIdentities is set once the standby has read identities since its last reload. One that cannot get that far
-	// forwards all requests, and must not be disturbed.
-	hasIdentities bool
-	due           bool
-	last          time.Time
+	// serving is set once the standby has read identities since its last reload. One that cannot get that far forwards all
+	// requests, and must not be disturbed.
+	serving bool
+	due     bool
+	last    time.Time
 }
 
-// NoteRead records a standby's read of a key or folder that began at the given time. ctx is that of the read.
-func (r *Reloads) NoteRead(ctx context.Context, key string, began time.Time, err error) {
-	isIdentity := hostkeys.InIdentities(key)
-	// Any other failure suggests that a read of identities has not even arrived, as when the host's pool is full.
-	hasFailed := err != nil && !errors.Is(ctx.Err(), context.Canceled)
-	if !isIdentity && !hasFailed {
-		return
+// NoteStandbyRead records a standby's read of a key or folder that began at the given time. ctx is that of the read.
+func (s *Store) NoteStandbyRead(ctx context.Context, key string, began time.Time, err error) {
+	r, isIdentity := &s.standby.reloads, hostkeys.InIdentities(key)
+	switch {
+	case err != nil && !errors.Is(ctx.Err(), context.Canceled):
+		r.miss() // A read of identities may not even have arrived, as when the host's pool is full.
+	case !isIdentity:
+	case err != nil:
+		r.miss()
+	default:
+		if time.Since(began) > slowIdentityRead {
+			r.miss()
+		}
+		r.setServing(true)
 	}
+}
+
+// NoteOutage records that the host may be a standby that serves reads, and has tried to while its storage was not running.
+func (s *Store) NoteOutage() {
+	s.standby.reloads.setServing(true)
+	s.standby.reloads.miss()
+}
+
+// noteFound records that the host has found a key. A standby handles a rotation of the keyring beside other changes, so it may
+// have read an identity that it could not decrypt yet.
+func (r *reloads) noteFound(key string) {
+	if hostkeys.IsKeyringUpgrade(key) {
+		r.miss()
+	}
+}
+
+func (r *reloads) setServing(serving bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil || time.Since(began) > slowIdentityRead {
-		r.due = r.due || r.hasIdentities
-	}
-	r.hasIdentities = r.hasIdentities || err == nil
+	r.serving, r.due = serving, r.due && serving
 }
 
-// NoteFound records that a standby has found a key. If that is the next key of the keyring, the standby may have read an
-// identity that it could not decrypt yet, because it handles the two changes at the same time.
-func (r *Reloads) NoteFound(key string) {
-	if !hostkeys.IsKeyringUpgrade(key) {
-		return
-	}
+func (r *reloads) isServing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.due = r.due || r.hasIdentities
+	return r.serving
 }
 
-// NoteOutage records that the standby may have tried to read while its storage was not running.
-func (r *Reloads) NoteOutage() {
+// miss records that the standby may have missed a change.
+func (r *reloads) miss() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.due = true
+	r.due = r.serving
 }
 
-// Take reports whether the standby, which is asking for the lock's holder, must be told that there is none.
-func (r *Reloads) Take() bool {
+// mustReload reports whether the standby, which is asking for the lock's holder, must be told that there is none.
+func (s *Store) mustReload() bool {
+	r := &s.standby.reloads
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.due || time.Since(r.last) < minReloadInterval {
 		return false
 	}
-	r.due, r.hasIdentities, r.last = false, false, time.Now()
+	r.due, r.serving, r.last = false, false, time.Now()
+	s.log.Info("the standby server may have missed a change, so it is made to reload its state")
 	return true
 }

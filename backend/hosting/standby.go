@@ -26,7 +26,7 @@ type standbyReads struct {
 	// usesLock is set once the host has shown that this storage has its lock.
 	usesLock atomic.Bool
 	// reloads makes the host reload its state after a failed read; see Lock.Value.
-	reloads Reloads
+	reloads reloads
 	// warned is set by the warning about namespaces.
 	warned atomic.Bool
 }
@@ -97,6 +97,7 @@ func Read[T any](ctx context.Context, s *Store, key string, read func(context.Co
 		}
 	})
 	defer stop()
+	began := time.Now()
 	v, err := retry(patient, read)
 	switch backend.CodeOf(err) {
 	case backend.TxnConflict:
@@ -104,17 +105,17 @@ func Read[T any](ctx context.Context, s *Store, key string, read func(context.Co
 	case backend.Invalid, backend.TooLarge, backend.TxnDone: // The caller's own mistakes.
 		return v, err
 	}
-	if err != nil && canceled(ctx, key) == nil {
-		s.standby.reloads.NoteOutage()
-	}
+	s.NoteStandbyRead(ctx, key, began, err)
 	return v, err
 }
 
-// ForwardConflict adds the words on which an OpenBao standby hands a request to the active server, if err is the conflict
-// of a transaction.
+// PleaseForward in an error makes an OpenBao standby hand the request to the active server.
+const PleaseForward = "please forward to the active node"
+
+// ForwardConflict adds those words if err is the conflict of a transaction.
 func ForwardConflict(err error) error {
 	if backend.CodeOf(err) != backend.TxnConflict {
 		return err
 	}
-	return fmt.Errorf("%w; please forward to the active node", err)
+	return fmt.Errorf("%w; %s", err, PleaseForward)
 }

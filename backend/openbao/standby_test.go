@@ -59,6 +59,15 @@ func seesActive(t *testing.T, standby physical.Backend) bool {
 	return held
 }
 
+const identities = "logical/0cdd949e-e757-8c0f-5f0a-72e07a4a61d0/packer/"
+
+// loadIdentities takes the last step before a standby serves reads.
+func loadIdentities(t *testing.T, standby physical.Backend) {
+	t.Helper()
+	_, err := standby.List(t.Context(), identities+"buckets/")
+	require.NoError(t, err)
+}
+
 func TestStanzaSelectsStandbyReads(t *testing.T) {
 	for _, test := range []struct {
 		stanza   map[string]string
@@ -129,6 +138,7 @@ func TestStandbyWithoutAQuorum(t *testing.T) {
 	for _, key := range []string{"core/mounts/m", "logical/m/k"} {
 		synctest.Test(t, func(t *testing.T) {
 			active, standby, ring := cluster(t)
+			loadIdentities(t, standby)
 			ring.noQuorum.Store(true)
 			ring.feedFails.Store(true)
 			elapse(time.Minute)
@@ -142,8 +152,8 @@ func TestStandbyWithoutAQuorum(t *testing.T) {
 				_, err := reader.Get(t.Context(), key)
 				require.ErrorIs(t, err, backend.ErrNoQuorum)
 				require.LessOrEqual(t, time.Since(began), 10*time.Second)
-				require.False(t, seesActive(t, standby), "the standby keeps what it could not reload")
 			}
+			require.False(t, seesActive(t, standby), "the standby keeps what it could not reload")
 			ring.noQuorum.Store(false)
 			require.True(t, seesActive(t, standby))
 		})

@@ -35,9 +35,8 @@ type host struct {
 	// aborted is set when a stopping agent no longer waits for the host to step down.
 	aborted atomic.Bool
 	plugins pluginDetector
-	// standby and reloads serve its reads while it is not active, and snapshots those of standbys while it is.
+	// standby serves its reads while it is not active, and snapshots those of standbys while it is.
 	standby   standby
-	reloads   hosting.Reloads
 	snapshots snapshots
 
 	// s.mu guards the rest.
@@ -62,6 +61,8 @@ type host struct {
 	term   *claim
 	// neverActive is set if the host cannot have been active before its first statement here.
 	neverActive bool
+	// predatesAgent is set for a host that was running before the agent, until it first asks for the lock's holder.
+	predatesAgent bool
 	// logs has the folders of the write-ahead logs that the host has listed.
 	logs map[string]bool
 	// impaired is set once the host has sent an unknown statement that may write.
@@ -72,12 +73,9 @@ type host struct {
 // newHost returns the state of a process. started is set if the process has just started.
 func newHost(s *Server, pid int, started bool) (*host, error) {
 	h := &host{
-		s: s, pid: pid, neverActive: started,
+		s: s, pid: pid, neverActive: started, predatesAgent: !started,
 		conns: map[*conn]bool{}, answering: map[*conn]chan struct{}{}, claims: map[string]*claim{},
 		logs: map[string]bool{}, snapshots: snapshots{byID: map[uint64]snapshot{}},
-	}
-	if !started && holds(reloadAfterRestart) {
-		h.reloads.NoteOutage()
 	}
 	if err := h.openStore(); err != nil {
 		return nil, err
@@ -183,15 +181,15 @@ func (h *host) beginRead(key string) error {
 	return nil
 }
 
-// mustReload reports whether the host, which is asking for the lock's holder, must be told that there is none.
-func (h *host) mustReload() bool {
+// noteOutage precedes the host's question for the lock's holder. A standby of OpenBao may have missed changes while its
+// agent was down.
+func (h *host) noteOutage() {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
-	if h.product != hostsql.OpenBao || !h.reloads.Take() {
-		return false
+	if h.predatesAgent && h.product == hostsql.OpenBao && holds(reloadAfterRestart) {
+		h.store.NoteOutage()
 	}
-	h.s.cfg.Log.Info("the standby server may have missed a change, so it is made to load its state anew")
-	return true
+	h.predatesAgent = false
 }
 
 // isStarved reports whether the host may be waiting for a free connection of its pool: all of them are in a transaction

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/hosting"
 	pause "github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
@@ -57,15 +58,12 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	}
 	if !c.mayBeStandby() || hostkeys.IsShared(read.Key) && !c.standbyTx.isRelayed() {
 		reply, err := c.host.readStore(ctx, c.tx, read)
-		if reply.Found && !c.term.isWanted() {
-			c.host.reloads.NoteFound(read.Key)
-		}
 		return reply, c.forwardConflict(err)
 	}
 	began := time.Now()
 	reply, err := c.readAsStandby(ctx, read)
 	if backend.CodeOf(err) != backend.TxnConflict {
-		c.host.reloads.NoteRead(ctx, read.Key, began, err)
+		c.host.store.NoteStandbyRead(ctx, read.Key, began, err)
 	}
 	return reply, c.forwardConflict(err)
 }
@@ -82,13 +80,11 @@ func (c *conn) mayBeStandby() bool {
 
 // forwardConflict adds the words on which OpenBao hands a request to the active server, if a standby's read has conflicted.
 func (c *conn) forwardConflict(err error) error {
-	if c.term.isWanted() || backend.CodeOf(err) != backend.TxnConflict {
+	if c.term.isWanted() {
 		return err
 	}
-	return fmt.Errorf("%w; %s", err, pleaseForward)
+	return hosting.ForwardConflict(err)
 }
-
-const pleaseForward = "please forward to the active node"
 
 // readAsStandby repeats a read until it is answered, or the other agent has been silent for too long.
 func (c *conn) readAsStandby(ctx context.Context, read extension.StandbyRead) (*extension.StandbyReply, error) {
@@ -107,7 +103,7 @@ func (c *conn) readAsStandby(ctx context.Context, read extension.StandbyRead) (*
 		silence := c.host.standby.noteSilence(began, err)
 		if silence > askPatience || errors.Is(err, extension.ErrAnswersNoStandbys) || backoff.Wait(ctx) != nil {
 			// A server that was active before the agent's restart survives only errors that end like errDeposed.
-			return nil, fmt.Errorf("%w; %s: %w", err, pleaseForward, context.Canceled)
+			return nil, fmt.Errorf("%w; %s: %w", err, hosting.PleaseForward, context.Canceled)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package pgsocket
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
@@ -162,7 +165,7 @@ func TestIdleSnapshotEnds(t *testing.T) {
 		require.NoError(t, err)
 		sleep(t.Context(), snapshotIdleTime+time.Second)
 		_, _, err = tx.Get(t.Context(), "second")
-		require.ErrorContains(t, err, pleaseForward)
+		require.ErrorContains(t, err, hosting.PleaseForward)
 	})
 }
 
@@ -191,7 +194,7 @@ func TestStandbyForwardsWhatItCannotRead(t *testing.T) {
 			for range 5 {
 				began := time.Now()
 				_, _, err := standby.Get(t.Context(), "key")
-				require.ErrorContains(t, err, pleaseForward)
+				require.ErrorContains(t, err, hosting.PleaseForward)
 				require.LessOrEqual(t, time.Since(began), askTimeout)
 				require.True(t, standby.findsActive(), "a server that has loaded nothing must go on forwarding")
 				require.Equal(t, "missing", standby.read(hostkeys.Keyring))
@@ -238,6 +241,38 @@ func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
 		require.Equal(t, "key", standby.read(upgrade))
 		require.False(t, standby.findsActive())
 		require.True(t, standby.findsActive())
+	})
+}
+
+// A cutRing answers no Get while it is cut off.
+type cutRing struct {
+	*memory.Store
+	isCut atomic.Bool
+}
+
+func (r *cutRing) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	if r.isCut.Load() {
+		<-ctx.Done()
+		return nil, backend.Errorf(backend.NoQuorum, key, "cut off")
+	}
+	return r.Store.Get(ctx, key, opts)
+}
+
+// It would go on honoring the tokens in its cache.
+func TestStandbyThatIsCutOffStopsServing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := &cutRing{Store: newRing(t)}
+		startActive(t, ring.Store, hostsql.OpenBao)
+		standby := startBystander(t, ring)
+		require.Equal(t, "missing", standby.read(identityBucket))
+		require.True(t, standby.findsActive())
+
+		ring.isCut.Store(true)
+		began := time.Now()
+		require.False(t, standby.findsActive())
+		require.LessOrEqual(t, time.Since(began), 2*time.Second)
+		_, _, err := standby.NewLock(hostkeys.ActiveLock, "read").Value(t.Context())
+		require.ErrorContains(t, err, "cut off", "a standby that kept finding no active server would serve reads without one")
 	})
 }
 

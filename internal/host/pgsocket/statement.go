@@ -281,13 +281,13 @@ func (c *conn) checkLock(_ context.Context, a args) (result, error) {
 }
 
 func (c *conn) lockValue(_ context.Context, a args) (result, error) {
+	c.host.noteOutage()
 	held, value, err := c.host.store.NewLock(a.text(0), "").Value()
 	if err != nil {
 		return result{}, err
 	}
 	if a.text(0) == hostkeys.ActiveLock {
 		c.host.standby.noteTold(value)
-		held = held && !c.host.mustReload()
 	}
 	if !held {
 		return selected(), nil
