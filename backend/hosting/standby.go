@@ -27,6 +27,7 @@ type standbyReads struct {
 	usesLock atomic.Bool
 	// reloads makes the host reload its state after a failed read; see Lock.Value.
 	reloads reloads
+	empty   emptyFolders
 	// warned is set by the warning about namespaces.
 	warned atomic.Bool
 }

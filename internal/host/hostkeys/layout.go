@@ -1,6 +1,7 @@
 package hostkeys
 
 import (
+	"path"
 	"regexp"
 	"strings"
 )
@@ -90,6 +91,12 @@ func InIdentities(key string) bool {
 	_, key = SplitNamespace(key)
 	mount, rest := SplitMount(key)
 	return mount != "" && strings.HasPrefix(rest, Identities)
+}
+
+// LocalAliasesOf returns the folder of a cluster's key, if that holds the aliases of a namespace's local auth methods.
+func LocalAliasesOf(key string) (folder string, ok bool) {
+	folder, _ = path.Split(key)
+	return folder, strings.HasSuffix(folder, "/"+Identities+"local-aliases/buckets/") && InIdentities(key)
 }
 
 // IsVersioned reports whether a key of an engine shows that to be kv version 2.

@@ -60,6 +60,9 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 		reply, err := c.host.readStore(ctx, c.tx, read)
 		return reply, c.forwardConflict(err)
 	}
+	if !read.List && c.host.store.AssumesMissing(read.Key) {
+		return &extension.StandbyReply{}, nil
+	}
 	began := time.Now()
 	reply, err := c.readAsStandby(ctx, read)
 	if backend.CodeOf(err) != backend.TxnConflict {

@@ -244,6 +244,28 @@ func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
 	})
 }
 
+func TestStandbyLoadsEntitiesWithoutARoundTripEach(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		const aliases = mount + "packer/local-aliases/buckets/7"
+		require.Equal(t, "missing", standby.read(identityBucket))
+		asked := active.agent.relay.asked.Load()
+		for range 100 {
+			require.Equal(t, "missing", standby.read(aliases))
+		}
+		require.Equal(t, asked, active.agent.relay.asked.Load())
+		sleep(t.Context(), time.Minute)
+		require.True(t, standby.findsActive())
+
+		require.NoError(t, active.Put(t.Context(), aliases, []byte("alias")))
+		sleep(t.Context(), 2*time.Second)
+		require.False(t, standby.findsActive(), "the standby may have been told that the alias is missing")
+		require.Equal(t, "missing", standby.read(identityBucket))
+		require.Equal(t, "alias", standby.read(aliases))
+		sleep(t.Context(), time.Minute)
+		require.True(t, standby.findsActive())
+	})
+}
+
 // A cutRing answers no Get while it is cut off.
 type cutRing struct {
 	*memory.Store
