@@ -42,7 +42,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.StringVar(&cfg.Plugin, "bin", "", "`path` of the chord-plugin binary (default: build one)")
 	flags.StringVar(&cfg.Vault, "server", "", "`path` of a Vault or OpenBao binary to measure (default: build Vault 1.14.2 with the adapter)")
 	flags.StringVar(&cfg.Storages, "storages", "", "comma-separated `list` of raft, adapter, stock (Consul's API) and socket (default: the first three, or raft,stock with -server)")
-	flags.StringVar(&cfg.Workloads, "workloads", "writes,reads", "comma-separated `list` of serial-writes, writes, busy-writes, reads, encryptions, v1-writes, certificates, serial-logins, logins and lists, or all")
+	flags.StringVar(&cfg.Workloads, "workloads", "writes,reads", "comma-separated `list` of serial-writes, writes, busy-writes, reads, spread-reads, encryptions, v1-writes, certificates, serial-logins, logins and lists, or all")
 	flags.Func("stanza", "extra `line` for the adapter's storage stanza, such as 'mirror_memory = 0' (repeatable)", func(line string) error {
 		if !stanzaLine.MatchString(line) {
 			return errors.New("must have the form key = value")

@@ -7,12 +7,18 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
-// request sends a request to the active server. Like Vault's own client, it reuses connections.
+// request sends a request to the active server.
 func (s *system) request(ctx context.Context, token, method, path string, body []byte) error {
-	url := "http://" + s.active.Addr + "/v1/" + path
+	return s.requestAt(ctx, s.active, token, method, path, body)
+}
+
+// requestAt sends a request to any server. Like Vault's own client, it reuses connections.
+func (s *system) requestAt(ctx context.Context, server *vaultfleet.Server, token, method, path string, body []byte) error {
+	url := "http://" + server.Addr + "/v1/" + path
 	r, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return err

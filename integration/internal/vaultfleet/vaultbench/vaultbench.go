@@ -27,8 +27,8 @@ type Config struct {
 	Time                     time.Duration
 	// Storages is a comma-separated list of raft, adapter, stock and socket, or "all". Default: the first three.
 	Storages string
-	// Workloads is a comma-separated list of serial-writes, writes, busy-writes, reads, encryptions, v1-writes,
-	// certificates, serial-logins, logins and lists, or "all". Default: writes and reads.
+	// Workloads is a comma-separated list of serial-writes, writes, busy-writes, reads, spread-reads, encryptions,
+	// v1-writes, certificates, serial-logins, logins and lists, or "all". Default: writes and reads.
 	Workloads string
 	// Stanza holds extra lines for the adapter's storage stanza; see vaultfleet.Config. Default: none.
 	Stanza string

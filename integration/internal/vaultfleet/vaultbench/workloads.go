@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
@@ -36,6 +37,7 @@ var allWorkloads = []workload{
 	{name: "writes", prepare: (*system).fill, do: (*system).write},
 	{name: "busy-writes", prepare: (*system).prepareBusy, do: (*system).writeBusy},
 	{name: "reads", prepare: (*system).fill, do: (*system).read},
+	{name: "spread-reads", prepare: (*system).prepareSpread, do: (*system).readAnywhere},
 	{name: "encryptions", prepare: (*system).prepareTransit, do: (*system).encrypt},
 	{name: "v1-writes", prepare: (*system).prepareV1, do: (*system).writeV1},
 	{name: "certificates", prepare: (*system).preparePKI, do: (*system).issue},
@@ -85,7 +87,32 @@ func (s *system) write(ctx context.Context) error {
 }
 
 func (s *system) read(ctx context.Context) error {
-	return s.request(ctx, s.token, http.MethodGet, fmt.Sprintf("%s/data/bench/%d", vaultfleet.KV, rand.IntN(s.cfg.Secrets)), nil)
+	return s.readAt(ctx, s.active, rand.IntN(s.cfg.Secrets))
+}
+
+func (s *system) readAt(ctx context.Context, server *vaultfleet.Server, n int) error {
+	return s.requestAt(ctx, server, s.token, http.MethodGet, fmt.Sprintf("%s/data/bench/%d", vaultfleet.KV, n), nil)
+}
+
+// prepareSpread waits until each server has the last secret. A standby on Raft storage can lag behind.
+func (s *system) prepareSpread(ctx context.Context) error {
+	if err := s.fill(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, vaultfleet.DefaultPatience)
+	defer cancel()
+	for _, server := range s.Servers {
+		read := func(ctx context.Context) error { return s.readAt(ctx, server, s.cfg.Secrets-1) }
+		if err := process.Wait(ctx, "a server to have all secrets", read); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readAnywhere reads at a random server, as behind a load balancer.
+func (s *system) readAnywhere(ctx context.Context) error {
+	return s.readAt(ctx, s.Servers[rand.IntN(servers)], rand.IntN(s.cfg.Secrets))
 }
 
 // prepareBusy fills the busy secret's history, so that every measured write also deletes a version.
