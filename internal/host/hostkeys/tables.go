@@ -6,9 +6,14 @@ import (
 	"strings"
 )
 
-// IsShared reports whether standbys may read a key from the storage and act on it, as they do with the keyring. That
-// goes for the core/ of each namespace, except the lockouts of users, which anybody's login can write.
-func IsShared(key string) bool {
+// uiHeaders begins the two keys with the headers of the UI. A server reads them in any state, and does not start if it cannot.
+const uiHeaders = "sys/uiconfig"
+
+// IsShared reports whether standbys may read a key from the storage and act on it, as they do with the keyring.
+func IsShared(key string) bool { return isCoreState(key) || strings.HasPrefix(key, uiHeaders) }
+
+// isCoreState reports whether a key is in the core/ of a namespace, except the lockouts of users, which anybody's login can write.
+func isCoreState(key string) bool {
 	key = withoutNamespace(key)
 	return strings.HasPrefix(key, Core) && !strings.HasPrefix(key, "core/login/")
 }
@@ -108,7 +113,7 @@ func ChildrenOfToken(key string) (folder string) {
 func TableOf(key string) (folder string, ok bool) {
 	folder, _ = path.Split(key)
 	isIdentity := strings.Contains(folder, "/packer/") && strings.HasSuffix(folder, "/buckets/")
-	return folder, isIdentity || IsShared(key)
+	return folder, isIdentity || isCoreState(key)
 }
 
 // withoutNamespace returns a key relative to its namespace, each of which has a core/ of its own in OpenBao.

@@ -21,6 +21,8 @@ import (
 
 const identityBucket = mount + "packer/buckets/7"
 
+var uiKeys = []string{"sys/uiconfig_plaintext", "sys/uiconfig"}
+
 // withStandby runs a test in virtual time with two servers of OpenBao.
 func withStandby(t *testing.T, test func(t *testing.T, ring *scriptedRing, active, standby *server)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -211,6 +213,21 @@ func TestStandbyForwardsWhatItCannotRead(t *testing.T) {
 	}
 }
 
+// A server exits if it cannot read the headers of its UI when it starts.
+func TestServerStartsWithoutTheActiveServersAgent(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := newRing(t)
+		active := startActive(t, ring, product)
+		active.agent.relay.fault.Store(new(func(context.Context) error { return extension.ErrAnswersNoStandbys }))
+		a := startAgent(t, ring)
+		starting := &server{Host: a.startHost(product), agent: a}
+		for _, key := range uiKeys {
+			require.NoError(t, active.Put(t.Context(), key, []byte("headers")))
+			require.Equal(t, "headers", starting.read(key))
+		}
+	})
+}
+
 func TestStandbyReloadsAfterAMissedIdentity(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		require.Equal(t, "missing", standby.read(identityBucket))
@@ -323,6 +340,7 @@ func TestStandbyThatServesNoReadsEndangersTenants(t *testing.T) {
 		require.NoError(t, active.Put(t.Context(), namespace+hostkeys.Keyring, nil))
 		standby.position() // Any standby asks for that, if a client names an index.
 		require.Equal(t, "missing", standby.read(hostkeys.Keyring))
+		require.Equal(t, "missing", standby.read(uiKeys[0]))
 		sleep(t.Context(), standbyGrace)
 		require.Equal(t, []string{sealsNamespaces.Message}, standby.agent.warnings())
 		require.Empty(t, active.agent.warnings())
