@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -35,6 +36,10 @@ type reloads struct {
 
 // NoteStandbyRead records a standby's read of a key or folder that began at the given time. ctx is that of the read.
 func (s *Store) NoteStandbyRead(ctx context.Context, key string, began time.Time, err error) {
+	switch backend.CodeOf(err) {
+	case backend.TxnConflict, backend.Invalid, backend.TooLarge, backend.TxnDone: // Any client can cause these.
+		return
+	}
 	r, isIdentity := &s.standby.reloads, hostkeys.InIdentities(key)
 	switch {
 	case err != nil && !errors.Is(ctx.Err(), context.Canceled):

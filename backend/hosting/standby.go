@@ -100,14 +100,8 @@ func Read[T any](ctx context.Context, s *Store, key string, read func(context.Co
 	defer stop()
 	began := time.Now()
 	v, err := retry(patient, read)
-	switch backend.CodeOf(err) {
-	case backend.TxnConflict:
-		return v, ForwardConflict(err)
-	case backend.Invalid, backend.TooLarge, backend.TxnDone: // The caller's own mistakes.
-		return v, err
-	}
 	s.NoteStandbyRead(ctx, key, began, err)
-	return v, err
+	return v, ForwardConflict(err)
 }
 
 // PleaseForward in an error makes an OpenBao standby hand the request to the active server.

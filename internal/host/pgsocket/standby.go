@@ -65,9 +65,7 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	}
 	began := time.Now()
 	reply, err := c.readAsStandby(ctx, read)
-	if backend.CodeOf(err) != backend.TxnConflict {
-		c.host.store.NoteStandbyRead(ctx, read.Key, began, err)
-	}
+	c.host.store.NoteStandbyRead(ctx, read.Key, began, err)
 	return reply, c.forwardConflict(err)
 }
 

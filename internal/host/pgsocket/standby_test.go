@@ -248,6 +248,16 @@ func TestStandbyReloadsAfterAMissedIdentity(t *testing.T) {
 	})
 }
 
+// A login needs no token, and its role becomes part of a key.
+func TestClientsCannotMakeAStandbyReload(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, _, standby *server) {
+		require.Equal(t, "missing", standby.read(identityBucket))
+		_, _, err := standby.Get(t.Context(), "auth/"+mountID+"/role/web\n")
+		require.ErrorContains(t, err, "control characters")
+		require.True(t, standby.findsActive())
+	})
+}
+
 func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		const upgrade = "core/upgrade/1"
