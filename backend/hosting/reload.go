@@ -3,6 +3,7 @@ package hosting
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,9 @@ type reloads struct {
 	// serving is set once the standby has read identities since its last reload. One that cannot get that far forwards all
 	// requests, and must not be disturbed.
 	serving bool
+	// loading is set from a listing of identities until the standby asks for the lock's holder, which it cannot during a load.
+	// A load has no deadline, and another one would be no faster.
+	loading bool
 	due     bool
 	last    time.Time
 }
@@ -48,11 +52,17 @@ func (s *Store) NoteStandbyRead(ctx context.Context, key string, began time.Time
 	case err != nil:
 		r.miss()
 	default:
-		if time.Since(began) > slowIdentityRead {
-			r.miss()
-		}
-		r.setServing(true)
+		r.noteIdentities(strings.HasSuffix(key, separator), time.Since(began))
 	}
+}
+
+// noteIdentities records a successful read of identities. Only a load lists them.
+func (r *reloads) noteIdentities(isListing bool, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.loading = r.loading || isListing
+	r.due = r.due || r.serving && !r.loading && took > slowIdentityRead
+	r.serving = true
 }
 
 // NoteOutage records that the host may be a standby that serves reads, and has tried to while its storage was not running.
@@ -93,6 +103,7 @@ func (s *Store) mustReload() bool {
 	r := &s.standby.reloads
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.loading = false
 	if !r.due || time.Since(r.last) < minReloadInterval {
 		return false
 	}

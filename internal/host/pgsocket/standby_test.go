@@ -258,6 +258,24 @@ func TestClientsCannotMakeAStandbyReload(t *testing.T) {
 	})
 }
 
+// A load reads 64 buckets at once, and has no deadline. The next load would be as slow.
+func TestSlowLoadCausesNoReload(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		answer := *active.agent.relay.answer.Load()
+		active.agent.relay.AnswerStandbys(func(ctx context.Context, read *extension.StandbyRead) *extension.StandbyReply {
+			sleep(ctx, 3*askTimeout/4)
+			return answer(ctx, read)
+		})
+		_, err := standby.List(t.Context(), mount+"packer/buckets/")
+		require.NoError(t, err)
+		require.Equal(t, "missing", standby.read(identityBucket))
+		require.True(t, standby.findsActive())
+
+		require.Equal(t, "missing", standby.read(identityBucket))
+		require.False(t, standby.findsActive(), "that read has followed a change")
+	})
+}
+
 func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		const upgrade = "core/upgrade/1"
