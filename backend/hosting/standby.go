@@ -69,9 +69,12 @@ func (s *Store) CheckStandbyReads() error {
 func (s *Store) UsesLock() bool { return s.standby.usesLock.Load() }
 
 // IsReadingStandby reports whether standby reads are enabled, and the host knows that it is not active.
-func (s *Store) IsReadingStandby() bool {
+func (s *Store) IsReadingStandby() bool { return s.standby.enabled && s.UsesLock() && !s.mayBeActive() }
+
+// mayBeActive reports whether the host has acquired the lock, and has yet to unlock it.
+func (s *Store) mayBeActive() bool {
 	t := s.term.Load()
-	return s.standby.enabled && s.UsesLock() && (t == nil || t.unlocked.Load())
+	return t != nil && !t.unlocked.Load()
 }
 
 // mustBeCurrent reports whether a standby may keep what it reads of a key or prefix until the next change.

@@ -28,7 +28,7 @@ type emptyFolders struct {
 // AssumesMissing reports whether a standby that serves reads may take a key for missing without reading it.
 func (s *Store) AssumesMissing(key string) bool {
 	folder, ok := hostkeys.LocalAliasesOf(key)
-	if !ok || !s.standby.reloads.isServing() {
+	if !ok || s.mayBeActive() || !s.standby.reloads.isServing() {
 		return false
 	}
 	m := s.mirror.Load()

@@ -244,6 +244,24 @@ func TestReadingStandbyTakesOver(t *testing.T) {
 	})
 }
 
+// A read that the server began as a standby can end after it has acquired the lock.
+func TestActiveServerAssumesNoAliasMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const aliases = identities + "local-aliases/buckets/7"
+		s := storeOver(t, newMemory(), nil, nil)
+		active := newBackend(s, nil)
+		takeLock(t, active)
+		s.NoteStandbyRead(t.Context(), identities+"buckets/7", time.Now(), nil)
+
+		tx, err := active.(physical.TransactionalBackend).BeginTx(t.Context())
+		require.NoError(t, err)
+		require.Nil(t, get(t, tx, aliases))
+		put(t, active, aliases, "first")
+		put(t, tx, aliases, "second")
+		require.ErrorIs(t, tx.Commit(t.Context()), physical.ErrTransactionCommitFailure)
+	})
+}
+
 func TestWarnsOfNamespacesThatAFailoverSeals(t *testing.T) {
 	const keyring = "namespaces/0b9f7c1e-52d4-8a36-f1c0-7d2e9a4b6c38/core/keyring"
 	for _, test := range []struct {
