@@ -71,6 +71,9 @@ func (s *Store) NoteOutage() {
 	s.standby.reloads.miss()
 }
 
+// NoteMissedChange records that a standby has given up while it was reading identities.
+func (s *Store) NoteMissedChange() { s.standby.reloads.miss() }
+
 // noteFound records that the host has found a key. A standby handles a rotation of the keyring beside other changes, so it may
 // have read an identity that it could not decrypt yet.
 func (r *reloads) noteFound(key string) {

@@ -55,6 +55,7 @@ func (s *Server) cancel(key cancelKey) {
 	}
 	c := found.(*conn)
 	s.noteCancel(c)
+	c.noteGivenUp()
 	d := &c.delivery
 	d.Lock()
 	defer d.Unlock()

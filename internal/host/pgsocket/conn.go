@@ -89,6 +89,8 @@ type conn struct {
 	txBegan time.Time
 	// standbyTx is zero outside a transaction.
 	standbyTx standbyTx
+	// identities is the Store while the connection's last read was a standby's of identities. Other connections read it.
+	identities atomic.Pointer[hosting.Store]
 	// txUsed is set by the first statement within the transaction, and txWrote by its first write.
 	txUsed, txWrote bool
 	// essential and appliedEarly are set if hostkeys.IsEssential and IsAppliedEarly are true of a key of the current write
@@ -148,6 +150,7 @@ func (c *conn) serve() {
 	}
 	if c.tx != nil {
 		c.noteDroppedTx()
+		c.noteGivenUp()
 	}
 	c.endTx()
 }

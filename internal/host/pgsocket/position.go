@@ -15,6 +15,7 @@ import (
 // A standby has reached them all: each of its reads shows every write that the active server knows of.
 
 func (c *conn) logPosition(context.Context, args) (result, error) {
+	c.identities.Store(nil) // The connection now serves a client's request.
 	position := c.host.nextPosition()
 	return selected(fmt.Appendf(nil, "%X/%X", position>>32, uint32(position))), nil
 }

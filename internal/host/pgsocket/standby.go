@@ -56,9 +56,13 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	if err := c.host.beginRead(read.Key); err != nil {
 		return nil, err
 	}
+	c.identities.Store(nil)
 	if !c.mayBeStandby() || hostkeys.IsShared(read.Key) && !c.standbyTx.isRelayed() {
 		reply, err := c.host.readStore(ctx, c.tx, read)
 		return reply, c.forwardConflict(err)
+	}
+	if hostkeys.InIdentities(read.Key) {
+		c.identities.Store(c.host.store)
 	}
 	if !read.List && c.host.store.AssumesMissing(read.Key) {
 		return &extension.StandbyReply{}, nil
@@ -67,6 +71,15 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	reply, err := c.readAsStandby(ctx, read)
 	c.host.store.NoteStandbyRead(ctx, read.Key, began, err)
 	return reply, c.forwardConflict(err)
+}
+
+// noteGivenUp records that the host has canceled a statement or a transaction. A standby that falls behind the changes of
+// entities runs into its deadline with one short statement after the other, so none of its reads has to fail here.
+func (c *conn) noteGivenUp() {
+	store := c.identities.Load()
+	if store != nil {
+		store.NoteMissedChange()
+	}
 }
 
 // mayBeStandby reports whether the statement may come from a standby, which has no transaction that writes.

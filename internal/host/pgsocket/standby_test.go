@@ -248,6 +248,28 @@ func TestStandbyReloadsAfterAMissedIdentity(t *testing.T) {
 	})
 }
 
+// OpenBao's deadline for a bucket mostly ends between two reads.
+func TestStandbyReloadsAfterItGaveUpBetweenIdentities(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, _, standby *server) {
+		require.Equal(t, "missing", standby.read(identityBucket))
+		giveUpAfter := func(key string) {
+			ctx, giveUp := context.WithCancel(t.Context())
+			defer giveUp()
+			tx, err := standby.Begin(ctx, false)
+			require.NoError(t, err)
+			_, _, err = tx.Get(t.Context(), key)
+			require.NoError(t, err)
+			giveUp()
+			sleep(t.Context(), time.Second)
+			_ = tx.Rollback() // It has ended.
+		}
+		giveUpAfter("secret")
+		require.True(t, standby.findsActive(), "a client that hangs up causes no reload")
+		giveUpAfter(mount + "packer/local-aliases/buckets/7")
+		require.False(t, standby.findsActive())
+	})
+}
+
 // A login needs no token, and its role becomes part of a key.
 func TestClientsCannotMakeAStandbyReload(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, _, standby *server) {
@@ -302,7 +324,8 @@ func TestStandbyLoadsEntitiesWithoutARoundTripEach(t *testing.T) {
 		require.True(t, standby.findsActive())
 
 		require.NoError(t, active.Put(t.Context(), aliases, []byte("alias")))
-		sleep(t.Context(), 2*time.Second)
+		sleep(t.Context(), 2*time.Second) // The mirror and its check each pause for a second.
+		synctest.Wait()
 		require.False(t, standby.findsActive(), "the standby may have been told that the alias is missing")
 		require.Equal(t, "missing", standby.read(identityBucket))
 		require.Equal(t, "alias", standby.read(aliases))
