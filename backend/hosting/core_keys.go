@@ -48,7 +48,7 @@ func (s *Store) getCore(ctx context.Context, key string) (*backend.Entry, error)
 		return e, err
 	}
 	if known := entryIn(s.lastResort(), key); known != nil {
-		s.standby.reloads.miss()
+		s.standby.reloads.fail()
 		return known, nil
 	}
 	return nil, err

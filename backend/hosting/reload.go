@@ -15,12 +15,15 @@ import (
 // changed it. If that read fails or takes two seconds, the standby grants the old rights until the next failover. It also
 // goes on serving from its caches while it is cut off. But it stops once it has found no active server, and loads everything
 // anew when there is one again. So Lock.Value reports the lock as free once.
+//
+// A standby that reconnects to a dead machine does not ask for the lock for 20 s. A failure may be the first sign of such a
+// death, so the reload waits until a later read has succeeded, or the holder has outlived its session's TTL.
 
 const (
 	// slowIdentityRead may have cost the standby its deadline, which covers more than one read.
 	slowIdentityRead = time.Second
-	// servingValueTimeout is how long a standby that serves reads may go on without an answer about the lock. It asks every 2.5 s.
-	servingValueTimeout = 2 * time.Second
+	// expiryMargin is how long after its TTL a dead holder may still have the lock.
+	expiryMargin = 2 * time.Second
 	// minReloadInterval limits the harm of reloads. Each fails the requests that the standby is forwarding.
 	minReloadInterval = 10 * time.Second
 )
@@ -35,7 +38,11 @@ type reloads struct {
 	// A load has no deadline, and another one would be no faster.
 	loading bool
 	due     bool
-	last    time.Time
+	// failedAt is when the first failure since the last successful read was noted, or zero.
+	failedAt time.Time
+	// holder is the value of the lock that the standby has last been told, and last is the time of the last reload.
+	holder string
+	last   time.Time
 }
 
 // NoteStandbyRead records a standby's read of a key or folder that began at the given time. ctx is that of the read.
@@ -46,13 +53,21 @@ func (s *Store) NoteStandbyRead(ctx context.Context, key string, began time.Time
 	}
 	r, isIdentity := &s.standby.reloads, hostkeys.InIdentities(key)
 	switch {
-	case err != nil && !errors.Is(ctx.Err(), context.Canceled):
-		r.miss() // A read of identities may not even have arrived, as when the host's pool is full.
-	case !isIdentity:
-	case err != nil:
-		r.miss()
-	default:
-		r.noteIdentities(strings.HasSuffix(key, separator), time.Since(began))
+	case err == nil:
+		r.noteSuccess(began)
+		if isIdentity {
+			r.noteIdentities(strings.HasSuffix(key, separator), time.Since(began))
+		}
+	case isIdentity, !errors.Is(ctx.Err(), context.Canceled):
+		r.fail() // After any failure, a read of identities may not even have arrived, as when the host's pool is full.
+	}
+}
+
+func (r *reloads) noteSuccess(began time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !began.Before(r.failedAt) {
+		r.failedAt = time.Time{}
 	}
 }
 
@@ -101,16 +116,36 @@ func (r *reloads) miss() {
 	r.due = r.serving
 }
 
-// mustReload reports whether the standby, which is asking for the lock's holder, must be told that there is none.
-func (s *Store) mustReload() bool {
+// fail is miss for a read that has not been answered.
+func (r *reloads) fail() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.due = r.serving
+	if r.due && r.failedAt.IsZero() {
+		r.failedAt = time.Now()
+	}
+}
+
+// mustReload takes the answer to the standby's question for the lock's holder, and reports whether to say that there is none.
+func (s *Store) mustReload(held bool, holder string, err error) bool {
 	r := &s.standby.reloads
+	if err != nil {
+		r.fail()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loading = false
-	if !r.due || time.Since(r.last) < minReloadInterval {
+	if err == nil {
+		if !held || r.holder != "" && holder != r.holder { // The standby reloads by itself.
+			r.due, r.serving, r.failedAt = false, false, time.Time{}
+		}
+		r.holder = holder
+	}
+	mayBeDead := time.Since(r.failedAt) < s.stanza.sessionTTL+expiryMargin
+	if !r.due || mayBeDead && holds(postponeReload) || time.Since(r.last) < minReloadInterval {
 		return false
 	}
-	r.due, r.serving, r.last = false, false, time.Now()
+	r.due, r.serving, r.failedAt, r.last = false, false, time.Time{}, time.Now()
 	s.log.Info("the standby server may have missed a change, so it is made to reload its state")
 	return true
 }

@@ -60,6 +60,8 @@ const (
 	endUndecided
 	// validateCommit: a commit misses the host's own write to a folder that it has listed.
 	validateCommit
+	// postponeReload: standbys reconnect to the dead machine of the active server, instead of taking over.
+	postponeReload
 	// readInTerm: a transaction at a holder without a view reads what a successor has written.
 	readInTerm
 )

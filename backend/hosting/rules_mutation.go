@@ -33,6 +33,7 @@ var ruleNames = [...]string{
 	fenceOffUnknown: "fence-off-unknown",
 	endUndecided:    "end-undecided",
 	validateCommit:  "validate-commit",
+	postponeReload:  "postpone-reload",
 	readInTerm:      "read-in-term",
 }
 

@@ -105,6 +105,7 @@ var caughtBy = map[string]string{
 	"revert-with-lock":     "TestReversalEndsWithTheLock",
 	"relay-after-answer":   "TestStandbyReadsEveryAnsweredWrite",
 	"follow-told":          "TestStandbyFollowsTheActiveServerThatItIsTold",
+	"postpone-reload":      "TestStandbyDoesNotReloadWhileTheActiveServerMayBeDead",
 	"reload-after-restart": "TestStandbyReloadsAfterItsAgentsRestart",
 
 	"depose-abandoned": "TestAbandonedCockroachWriteEndsTheTerm",

@@ -242,6 +242,8 @@ func TestStandbyReloadsAfterAMissedIdentity(t *testing.T) {
 		giveUp("secret")
 		require.True(t, standby.findsActive(), "a client that hangs up causes no reload")
 		giveUp(identityBucket)
+		active.agent.relay.fault.Store(nil)
+		require.Equal(t, "missing", standby.read("sys/expire/id/lease"))
 		require.False(t, standby.findsActive())
 		require.True(t, standby.findsActive())
 		require.Equal(t, ringadmin.HostActive, active.agent.state())
@@ -295,6 +297,20 @@ func TestSlowLoadCausesNoReload(t *testing.T) {
 
 		require.Equal(t, "missing", standby.read(identityBucket))
 		require.False(t, standby.findsActive(), "that read has followed a change")
+	})
+}
+
+// It would reconnect to that server, and not ask for the lock until that has timed out.
+func TestStandbyDoesNotReloadWhileTheActiveServerMayBeDead(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		require.Equal(t, "missing", standby.read(identityBucket))
+		active.agent.relay.fallSilent()
+		_, _, err := standby.Get(t.Context(), "secret")
+		require.Error(t, err)
+		sleep(t.Context(), backend.MinTTL)
+		require.True(t, standby.findsActive())
+		sleep(t.Context(), 3*time.Second)
+		require.False(t, standby.findsActive(), "the holder has outlived its TTL")
 	})
 }
 
@@ -359,10 +375,14 @@ func TestStandbyThatIsCutOffStopsServing(t *testing.T) {
 
 		ring.isCut.Store(true)
 		began := time.Now()
-		require.False(t, standby.findsActive())
-		require.LessOrEqual(t, time.Since(began), 2*time.Second)
-		_, _, err := standby.NewLock(hostkeys.ActiveLock, "read").Value(t.Context())
-		require.ErrorContains(t, err, "cut off", "a standby that kept finding no active server would serve reads without one")
+		ask := func() error {
+			_, _, err := standby.NewLock(hostkeys.ActiveLock, "read").Value(t.Context())
+			return err
+		}
+		for ask() != nil {
+			require.Less(t, time.Since(began), 30*time.Second)
+		}
+		require.ErrorContains(t, ask(), "cut off", "a standby that kept finding no active server would serve reads without one")
 	})
 }
 
