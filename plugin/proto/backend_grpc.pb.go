@@ -8,8 +8,8 @@
 // host's first call is Configure. Until it has succeeded, every call except Configure and Info
 // fails with NotReady. To shut down, the host calls Close and then go-plugin's
 // GRPCController.Shutdown, after which go-plugin gives the process two seconds to exit. If the host
-// dies, the plugin closes its backend and exits. SIGTERM has the effect of Close after ten seconds,
-// or on a second SIGTERM. A further SIGTERM aborts whatever the plugin is still waiting for.
+// dies, the plugin closes its backend and exits. The plugin outlasts one SIGTERM for as long as the host
+// runs. A second one has the effect of Close, and a further one aborts whatever the plugin is still waiting for.
 //
 // Byte strings. Keys, prefixes, separators and names have the type bytes, so that invalid UTF-8
 // reaches the backend, which rejects it with an error that names it.
@@ -1560,7 +1560,7 @@ const (
 type FenceAdminClient interface {
 	// Fences returns all fences, sorted by key. There are at most 1,024.
 	Fences(ctx context.Context, in *FencesRequest, opts ...grpc.CallOption) (*FencesReply, error)
-	// DropFence removes the fence of a lock, so that its former holders can write again. It fails with
+	// DropFence removes the fence of a lock, which frees a slot. Its former holders stay rejected. It fails with
 	// Conflict while the lock is held.
 	DropFence(ctx context.Context, in *DropFenceRequest, opts ...grpc.CallOption) (*DropFenceReply, error)
 }
@@ -1602,7 +1602,7 @@ func (c *fenceAdminClient) DropFence(ctx context.Context, in *DropFenceRequest, 
 type FenceAdminServer interface {
 	// Fences returns all fences, sorted by key. There are at most 1,024.
 	Fences(context.Context, *FencesRequest) (*FencesReply, error)
-	// DropFence removes the fence of a lock, so that its former holders can write again. It fails with
+	// DropFence removes the fence of a lock, which frees a slot. Its former holders stay rejected. It fails with
 	// Conflict while the lock is held.
 	DropFence(context.Context, *DropFenceRequest) (*DropFenceReply, error)
 	mustEmbedUnimplementedFenceAdminServer()
