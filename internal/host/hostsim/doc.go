@@ -22,7 +22,7 @@
 //     of the key (socket_witness_test.go).
 //   - A server's mirror never shows a write that it has abandoned. A server that has read the reversal of its own write
 //     does not write again in that term.
-//   - No standby reads a write that is reverted, before or afterward.
+//   - No standby of OpenBao reads a write that is reverted, before or afterward.
 //   - No table has a duplicate, and at rest a server's memory matches the storage (socket_table_test.go).
 //   - The answers that a transaction has got before an error form a snapshot too. At an active server without a mirror,
 //     each answer is judged alone.

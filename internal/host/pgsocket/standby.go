@@ -12,6 +12,7 @@ import (
 	pause "github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/extension"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
 // No server reads a write that may still be reverted. A standby would keep it in its cache, because the active server
@@ -82,14 +83,15 @@ func (c *conn) noteGivenUp() {
 	}
 }
 
-// mayBeStandby reports whether the statement may come from a standby, which has no transaction that writes.
+// mayBeStandby reports whether the statement may come from a standby that serves reads. Vault's serve none, and none has a
+// transaction that writes.
 func (c *conn) mayBeStandby() bool {
 	if c.term.isWanted() || c.tx != nil && c.txWrote {
 		return false
 	}
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	return c.host.purpose != migrating
+	return c.host.product == hostsql.OpenBao && c.host.purpose != migrating
 }
 
 // forwardConflict adds the words on which OpenBao hands a request to the active server, if a standby's read has conflicted.
