@@ -55,8 +55,12 @@ func (s *Store) NoteStandbyRead(ctx context.Context, key string, began time.Time
 	switch {
 	case err == nil:
 		r.noteSuccess(began)
+		isListing := strings.HasSuffix(key, separator)
 		if isIdentity {
-			r.noteIdentities(strings.HasSuffix(key, separator), time.Since(began))
+			r.noteIdentities(isListing, time.Since(began))
+		}
+		if isIdentity && isListing {
+			s.standby.identities.noteListed(key)
 		}
 	case isIdentity, !errors.Is(ctx.Err(), context.Canceled):
 		r.fail() // After any failure, a read of identities may not even have arrived, as when the host's pool is full.
@@ -107,6 +111,12 @@ func (r *reloads) isServing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.serving
+}
+
+func (r *reloads) isLoading() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.loading
 }
 
 // miss records that the standby may have missed a change.

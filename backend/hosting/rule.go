@@ -62,6 +62,8 @@ const (
 	validateCommit
 	// postponeReload: standbys reconnect to the dead machine of the active server, instead of taking over.
 	postponeReload
+	// compareIdentities: a standby that has dropped a change of an entity keeps granting its old rights.
+	compareIdentities
 	// readInTerm: a transaction at a holder without a view reads what a successor has written.
 	readInTerm
 )

@@ -30,11 +30,12 @@ var ruleNames = [...]string{
 	spareOverload: "spare-overload",
 	limitWaiting:  "limit-waiting",
 
-	fenceOffUnknown: "fence-off-unknown",
-	endUndecided:    "end-undecided",
-	validateCommit:  "validate-commit",
-	postponeReload:  "postpone-reload",
-	readInTerm:      "read-in-term",
+	fenceOffUnknown:   "fence-off-unknown",
+	endUndecided:      "end-undecided",
+	validateCommit:    "validate-commit",
+	postponeReload:    "postpone-reload",
+	compareIdentities: "compare-identities",
+	readInTerm:        "read-in-term",
 }
 
 // Rules lists the rules that can be disabled.

@@ -26,8 +26,9 @@ type standbyReads struct {
 	// usesLock is set once the host has shown that this storage has its lock.
 	usesLock atomic.Bool
 	// reloads makes the host reload its state after a failed read; see Lock.Value.
-	reloads reloads
-	empty   emptyFolders
+	reloads    reloads
+	empty      emptyFolders
+	identities servedIdentities
 	// warned is set by the warning about namespaces.
 	warned atomic.Bool
 }

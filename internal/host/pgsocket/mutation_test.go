@@ -106,6 +106,7 @@ var caughtBy = map[string]string{
 	"relay-after-answer":   "TestStandbyReadsEveryAnsweredWrite",
 	"follow-told":          "TestStandbyFollowsTheActiveServerThatItIsTold",
 	"postpone-reload":      "TestStandbyDoesNotReloadWhileTheActiveServerMayBeDead",
+	"compare-identities":   "TestStandbyReloadsAfterAChangeThatItHasNotRead",
 	"reload-after-restart": "TestStandbyReloadsAfterItsAgentsRestart",
 
 	"depose-abandoned": "TestAbandonedCockroachWriteEndsTheTerm",

@@ -71,6 +71,9 @@ func (c *conn) read(ctx context.Context, read extension.StandbyRead) (*extension
 	began := time.Now()
 	reply, err := c.readAsStandby(ctx, read)
 	c.host.store.NoteStandbyRead(ctx, read.Key, began, err)
+	if err == nil && reply.Found {
+		c.host.store.NoteServed(read.Key, reply.Value)
+	}
 	return reply, c.forwardConflict(err)
 }
 

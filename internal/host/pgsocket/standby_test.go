@@ -314,6 +314,29 @@ func TestStandbyDoesNotReloadWhileTheActiveServerMayBeDead(t *testing.T) {
 	})
 }
 
+func TestStandbyReloadsAfterAChangeThatItHasNotRead(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		change := func(key, value string) { require.NoError(t, active.Put(t.Context(), key, []byte(value))) }
+		_, err := standby.List(t.Context(), mount+"packer/buckets/")
+		require.NoError(t, err)
+		change(identityBucket, "during the load")
+		sleep(t.Context(), time.Minute)
+		require.True(t, standby.findsActive())
+		require.Equal(t, "during the load", standby.read(identityBucket))
+
+		change(hostkeys.Namespaces+mountID+"/"+identityBucket, "in a sealed namespace")
+		change(identityBucket, "enabled")
+		sleep(t.Context(), time.Second)
+		require.Equal(t, "enabled", standby.read(identityBucket))
+		sleep(t.Context(), time.Minute)
+		require.True(t, standby.findsActive())
+
+		change(identityBucket, "disabled")
+		sleep(t.Context(), 6*time.Second)
+		require.False(t, standby.findsActive())
+	})
+}
+
 func TestStandbyReloadsAfterARotationOfTheKeyring(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		const upgrade = "core/upgrade/1"
