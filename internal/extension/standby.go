@@ -21,6 +21,7 @@ var ErrAnswersNoStandbys = errors.New("it does not answer the reads of standby s
 
 // A StandbyRead asks for a key or for the names in a folder. Keys are relative to the prefix of the cluster.
 type StandbyRead struct {
+	//lint:ignore U1000 read by the codec
 	_struct bool `codec:",toarray"`
 	// Session holds the active server's lock. The agent answers only while it does.
 	Session string
@@ -38,6 +39,7 @@ type StandbyRead struct {
 
 // A StandbyReply is the result of a StandbyRead.
 type StandbyReply struct {
+	//lint:ignore U1000 read by the codec
 	_struct bool `codec:",toarray"`
 	// Message is set if the read has failed. The Code is LockLost if the session no longer makes the server active.
 	Code    backend.Code

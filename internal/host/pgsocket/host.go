@@ -129,16 +129,6 @@ func (h *host) markQueued() {
 	}
 }
 
-// wantsLock reports whether the host is waiting for the active server's lock. The caller holds s.mu.
-func (h *host) wantsLock() bool {
-	for _, c := range h.claims {
-		if c.awaitsActiveLock() {
-			return true
-		}
-	}
-	return false
-}
-
 const (
 	mirrorDropped = "the agent has dropped its mirror, so each read of the server on postgres_socket asks the ring. " +
 		"The scratch files have failed, and the agent's log says why. Free some space in postgres_mirror_dir, " +
