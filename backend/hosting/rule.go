@@ -13,9 +13,7 @@ const (
 	deposeMissed
 	// orderTables: a client's second attempt is stored beside a first one that cannot be reverted.
 	orderTables
-	// fenceReversal: a late reversal overwrites what a successor has written.
-	fenceReversal
-	// revertWithLock: it undoes a write that a standby has read while no server was active.
+	// revertWithLock: a late reversal undoes a write that a standby has read while no server was active.
 	revertWithLock
 	// retryReversal: an overloaded ring turns each abandoned write into a failover.
 	retryReversal

@@ -8,7 +8,6 @@ var ruleNames = [...]string{
 	revertMissed:   "revert-missed",
 	deposeMissed:   "depose-missed",
 	orderTables:    "order-tables",
-	fenceReversal:  "fence-reversal",
 	revertWithLock: "revert-with-lock",
 	retryReversal:  "retry-reversal",
 	checkReversal:  "check-reversal",

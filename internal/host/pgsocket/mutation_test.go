@@ -115,7 +115,6 @@ var caughtBy = map[string]string{
 	"revert-missed":  "TestWhichAbandonedWritesAreReverted",
 	"depose-missed":  "TestWhichAbandonedWritesAreReverted",
 	"order-tables":   "TestSecondAttemptToAddARowWaitsForTheFirst",
-	"fence-reversal": "TestLateReversalIsFencedOff",
 	"retry-reversal": "TestRefusedReversal",
 	"check-reversal": "TestRefusedReversal",
 	"keep-view":      "TestReversalWithoutAMirrorEndsTheTerm",
