@@ -30,8 +30,7 @@ var caughtBy = map[string][]string{
 	"adapter/takeovers": {"same-holder", "fence-first"},
 	"adapter/pauses":    {"lease"},
 	"adapter/feedless":  {"floor", "hold"},
-	"socket/cancels":    {"revert-missed", "await-receipt"},
-	"socket/standbys":   {"ask-holder"},
+	"socket/cancels":    {"revert-missed", "await-receipt", "ask-holder"},
 	"socket/mounts":     {"depose-missed", "order-tables"},
 }
 
