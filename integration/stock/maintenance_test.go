@@ -5,6 +5,7 @@ package stock
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -74,11 +75,24 @@ func TestRestoreUnderUnsealedServers(t *testing.T) {
 		if n := f.terms(); n < 2 {
 			return fmt.Errorf("%d terms", n)
 		}
+		if len(old.Said(0, "leadership lost")) == 0 {
+			return errors.New("the first server has not stepped down")
+		}
 		return nil
 	})
-	next := f.active()
-	require.EqualValues(t, 0, f.ok(next, http.MethodGet, secret, nil).Get("data", "data", "n"))
-	require.Equal(t, http.StatusNotFound, f.ask(next, http.MethodGet, "identity/group/name/later", nil).Status)
+	// OpenBao 2.7 steps down once more if it takes over while it is still connected to its predecessor.
+	firstAnswer := func(path string) (a *vaultfleet.Answer) {
+		f.await("an answer", func(context.Context) error {
+			a = f.ask(f.active(), http.MethodGet, path, nil)
+			if a.Status >= http.StatusInternalServerError || a.Status == http.StatusTemporaryRedirect {
+				return fmt.Errorf("status %d", a.Status)
+			}
+			return nil
+		})
+		return a
+	}
+	require.EqualValues(t, 0, firstAnswer(secret).Get("data", "data", "n"))
+	require.Equal(t, http.StatusNotFound, firstAnswer("identity/group/name/later").Status)
 
 	f.write()
 	f.stopAll()
