@@ -63,7 +63,7 @@ func TestFactoryFollowsTheSDK(t *testing.T) {
 // Tokens keep the index of the storage that issued them.
 func TestEveryIndexIsReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		active, standby, ring := cluster(t)
+		active, standby, ring := startPair(t)
 		ring.noQuorum.Store(true)
 		began := time.Now()
 		for _, server := range []any{active, standby} {
@@ -88,7 +88,7 @@ func TestOtherStoragesHaveReachedOurIndexes(t *testing.T) {
 // OpenBao holds a client's index as unseen if it is at least that of an invalidation in progress. It then rejects a token.
 func TestOnlyTheHeaderWaitsForInvalidations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		active, standby, _ := cluster(t)
+		active, standby, _ := startPair(t)
 		pending := indexOf(t, active)
 		for _, inToken := range []string{"0", "1543", "0/1"} {
 			require.False(t, isAtLeast(requestContext(t), t, standby, inToken, pending), inToken)

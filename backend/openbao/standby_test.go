@@ -35,8 +35,8 @@ func serverOver(t *testing.T, b backend.Backend, stanza map[string]string, logge
 	return newBackend(storeOver(t, b, stanza, logger), nil)
 }
 
-// cluster returns an active server, and a standby with a loaded mirror. Only the standby uses ring.
-func cluster(t *testing.T) (active, standby physical.Backend, ring *acrossRegions) {
+// startPair returns an active server, and a standby with a loaded mirror. Only the standby uses ring.
+func startPair(t *testing.T) (active, standby physical.Backend, ring *acrossRegions) {
 	t.Helper()
 	ring = &acrossRegions{Store: newMemory()}
 	active, standby = serverOver(t, ring.Store, nil, nil), serverOver(t, ring, nil, nil)
@@ -116,7 +116,7 @@ func (b slowFeed) Changes(ctx context.Context, q backend.ChangesQuery) (*backend
 
 func TestStandbyReadsNoLaggingMirror(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		active, _, ring := cluster(t)
+		active, _, ring := startPair(t)
 		standby := serverOver(t, slowFeed{ring}, nil, nil)
 		warmUp(t, standby)
 		require.True(t, seesActive(t, standby))
@@ -137,7 +137,7 @@ func TestStandbyReadsNoLaggingMirror(t *testing.T) {
 func TestStandbyWithoutAQuorum(t *testing.T) {
 	for _, key := range []string{"core/mounts/m", "logical/m/k"} {
 		synctest.Test(t, func(t *testing.T) {
-			active, standby, ring := cluster(t)
+			active, standby, ring := startPair(t)
 			loadIdentities(t, standby)
 			ring.noQuorum.Store(true)
 			ring.feedFails.Store(true)
@@ -163,7 +163,7 @@ func TestStandbyWithoutAQuorum(t *testing.T) {
 // OpenBao keeps honoring the old entities of a bucket if it cannot reload them with a context that lasts two seconds.
 func TestStandbyOutlastsTheDeadlineOfAnInvalidation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, standby, ring := cluster(t)
+		_, standby, ring := startPair(t)
 		ring.noQuorum.Store(true)
 		time.AfterFunc(5*time.Second, func() { ring.noQuorum.Store(false) })
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -180,7 +180,7 @@ func TestStandbyOutlastsTheDeadlineOfAnInvalidation(t *testing.T) {
 
 func TestClientsCannotMakeAStandbyReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, standby, _ := cluster(t)
+		_, standby, _ := startPair(t)
 		request, hangUp := context.WithCancel(requestContext(t))
 		time.AfterFunc(regionTrip/2, hangUp)
 		_, err := standby.Get(request, "logical/m/k")
@@ -209,7 +209,7 @@ func TestStandbyForwardsAConflict(t *testing.T) {
 		"commit": func(ctx context.Context, tx physical.Transaction) error { return tx.Commit(ctx) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			active, standby, _ := cluster(t)
+			active, standby, _ := startPair(t)
 			tx := beginReadOnly(t, standby)
 			require.Equal(t, "old", get(t, tx, "logical/m/k"))
 			require.Equal(t, "old", get(t, tx, "core/mounts/m"))
