@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -27,11 +28,16 @@ func TestDrafts(t *testing.T) {
 	r := &ring{Cluster: c}
 	r.api, err = c.Members[0].Client()
 	require.NoError(t, err)
-	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) {
+	forward := &httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) {
 		_, p.Out.URL.Path, _ = strings.Cut(p.In.URL.Path[1:], "/")
 		p.SetURL(&url.URL{Scheme: "http", Host: c.Members[0].HTTPAddr})
 		p.Out.Host = p.In.Host
-	}})
+	}}
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise a quick response closes the request's body before the proxy has found its end, and the proxy drops the response.
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		forward.ServeHTTP(w, r)
+	}))
 	t.Cleanup(proxy.Close)
 	b := openBrowser(t, proxy.Listener.Addr().String()+"/first", chromedp.Flag("disable-back-forward-cache", false))
 	for _, one := range []struct {

@@ -55,6 +55,8 @@ func newProxy(toServer http.RoundTripper, storage *Storage, allowWrites bool, lo
 			return
 		}
 		namespaces.reopen(r.Context(), storage.activeSession(r.Context()))
+		// Otherwise a quick response closes the request's body before the proxy has found its end, and the proxy drops the response.
+		_ = http.NewResponseController(w).EnableFullDuplex()
 		proxy.ServeHTTP(w, r)
 	})
 }
