@@ -59,7 +59,14 @@ func Live(v *register.Value) (Info, error) {
 // Renew restarts a session's TTL. If the outcome is unknown, the caller must count from the previous
 // renewal, and may renew again immediately.
 func Renew(r txn.Registers, id string) (Info, error) {
-	res, err := r.Change(register.SessionKey(id), register.Change{Kind: register.Renew})
+	key, renew := register.SessionKey(id), register.Change{Kind: register.Renew}
+	res, err := r.Change(key, renew)
+	if errors.Is(err, txn.ErrUnknown) { // The owners may answer, but be unable to tell. A second renewal does no harm.
+		again, againErr := r.Change(key, renew)
+		if againErr == nil {
+			res, err = again, nil
+		}
+	}
 	if err != nil {
 		return Info{}, fmt.Errorf("renew session %q: %w", id, err)
 	}

@@ -35,3 +35,25 @@ func TestDestroyReportsUnconfirmedEnd(t *testing.T) {
 func TestDestroyFindsSessionGone(t *testing.T) {
 	require.NoError(t, Destroy(nil, failingRegisters{err: txn.ErrUnknown}, "s", nil))
 }
+
+// scriptedRegisters are registers whose changes end with each of errs in turn.
+type scriptedRegisters struct {
+	txn.Registers
+	errs  []error
+	value register.Value
+}
+
+func (r *scriptedRegisters) Change(string, register.Change) (register.Result, error) {
+	err := r.errs[0]
+	r.errs = r.errs[1:]
+	return register.Result{Outcome: register.Done, Value: r.value}, err
+}
+
+// A node whose clock is behind the lineage of a session cannot tell whether a silent member has applied its renewal.
+func TestRenewRepeatsAnUnknownRenewal(t *testing.T) {
+	live := register.Value{Live: true, Data: register.AppendSession(nil, &register.Session{State: register.SessionLive})}
+	_, err := Renew(&scriptedRegisters{errs: []error{txn.ErrUnknown, nil}, value: live}, "s")
+	require.NoError(t, err)
+	_, err = Renew(&scriptedRegisters{errs: []error{txn.ErrUnknown, errors.New("too few owners answer")}, value: live}, "s")
+	require.ErrorIs(t, err, txn.ErrUnknown, "the first renewal may still take effect")
+}
