@@ -63,3 +63,33 @@ func TestOnlyTheFirstSuccessorWaitsForTheWholeRing(t *testing.T) {
 		require.InDelta(t, timeLock("plain"), second, float64(4*time.Millisecond))
 	})
 }
+
+// A partition can hold a call of Fence up until the next holder has found the lock without a fence.
+func TestFenceThatArrivesAfterTheSuccessor(t *testing.T) {
+	for delay := time.Millisecond / 2; delay < 14*time.Millisecond; delay += 2 * time.Millisecond {
+		t.Run(delay.String(), func(t *testing.T) {
+			ringtest.Virtual(t, func(t *testing.T) {
+				members, cut := openRingWithCut(t)
+				former, next := hostAt(t, members[2]), hostAt(t, members[0])
+				opts := backend.LockOptions{Key: "lock", Own: backend.SessionOptions{LockDelay: backend.NoLockDelay}}
+				l, err := former.Lock(within(t, testTimeout), opts)
+				require.NoError(t, err)
+				old, raised := backend.FenceOf(l), make(chan error)
+				go func() { raised <- members[2].Fence(within(t, 5*time.Minute), old) }()
+				<-time.After(delay)
+				cut.Store(true)
+
+				l, err = next.Lock(within(t, time.Minute), opts)
+				require.NoError(t, err)
+				cut.Store(false)
+				require.Error(t, <-raised)
+				_, err = next.Put(within(t, testTimeout), "k", nil, backend.PutOptions{Fence: backend.FenceOf(l)})
+				require.NoError(t, err)
+				for _, n := range members {
+					_, err = n.Put(within(t, time.Minute), "k", nil, backend.PutOptions{Fence: old})
+					require.ErrorIs(t, err, backend.ErrFenced)
+				}
+			})
+		})
+	}
+}

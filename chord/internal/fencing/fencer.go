@@ -45,6 +45,8 @@ type Fencer struct {
 	learned  register.Fences   // not passed to the shards yet
 	unsealed map[string]bool   // locks whose fences need completing; true once that has started
 	cleared  map[string]uint64 // by lock, the last token for which Unraised has ended the earlier holders' writes
+	// confirmed holds, by lock, the last token that was seen to hold the lock while its fence was in force.
+	confirmed map[string]uint64
 
 	// sawDead is set when Vouched finds a write that this member considers dead.
 	sawDead atomic.Bool

@@ -77,7 +77,7 @@ func (f *Fencer) raise(ctx context.Context, want backend.Fence, do func(Ring) er
 		return nil
 	}
 	// A successor that has found the fence vacant relies on its lock alone; see Unraised. A server never does.
-	return f.checkHolder(ctx, want)
+	return f.confirm(ctx, want)
 }
 
 // checkHolder returns a LockLost error unless the token of a fence holds its lock.

@@ -12,6 +12,10 @@ import (
 // The owners' tables protect a write only if its own holder has raised the fence. Any other fence is unraised: nobody has
 // called Fence, the fence was dropped, or the data was restored into another ring. A write with such a fence becomes a
 // transaction that checks the lock itself, which needs no entry in any table.
+//
+// A call of Fence can take effect after its caller has lost the lock, and after the next holder has found no fence to end. A
+// node therefore relies on a raised fence only once it has confirmed that the token held the lock after the fence was in force.
+// Every later holder then finds that fence. A server's fence needs no confirmation, because its successor raises its own.
 
 // Enforces reports whether this node's table shows that the owners judge a write with the fence by themselves. That is
 // trivially so for the zero fence.
@@ -22,8 +26,19 @@ func (f *Fencer) Enforces(of backend.Fence) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e := f.known[of.Key]
+	confirmed := f.confirmed[of.Key] == of.Token || ringkeys.IsHostLock(of.Key)
 	raised := of.Token == e.InForce() && !f.known.Drop().Covers(of.Key, of.Token)
-	return raised || of.Token < e.InForce() || ringkeys.IsIdleFence(of.Key, of.Token, e.InForce())
+	return raised && confirmed || of.Token < e.InForce() || ringkeys.IsIdleFence(of.Key, of.Token, e.InForce())
+}
+
+// confirm is checkHolder, and also confirms the fence if that is in force.
+func (f *Fencer) confirm(ctx context.Context, of backend.Fence) error {
+	inForce := f.InForce(of.Key) == of.Token
+	err := f.checkHolder(ctx, of)
+	if err == nil && inForce {
+		f.remember(&f.confirmed, of)
+	}
+	return err
 }
 
 // Unraised reports whether a write with the fence must check the lock. If an earlier holder has raised a fence, its writes
@@ -39,6 +54,13 @@ func (f *Fencer) clear(ctx context.Context, of backend.Fence, replace func(Ring)
 	if f.Enforces(of) {
 		return false, nil
 	}
+	if f.InForce(of.Key) == of.Token {
+		err = f.confirm(ctx, of)
+		if backend.CodeOf(err) == backend.LockLost {
+			return true, nil
+		}
+		return !f.Enforces(of), err
+	}
 	if f.isCleared(of) {
 		return true, nil
 	}
@@ -48,7 +70,7 @@ func (f *Fencer) clear(ctx context.Context, of backend.Fence, replace func(Ring)
 	}
 	switch backend.CodeOf(err) {
 	case 0:
-		f.noteCleared(of)
+		f.remember(&f.cleared, of)
 		return true, nil
 	case backend.LockLost, backend.Fenced: // raise has refreshed the table in any case.
 		return !f.Enforces(of), nil
@@ -83,22 +105,23 @@ func wantsQuickFailover(r Ring, session string) bool {
 	return err == nil && s.TTL > 0 && s.TTL < backend.MinTTL
 }
 
-// maxCleared bounds Fencer.cleared. Forgetting a lock costs its holder one read.
-const maxCleared = 4096
+// maxRemembered bounds Fencer.cleared and Fencer.confirmed. Forgetting a lock costs its holder one read.
+const maxRemembered = 4096
 
-// isCleared reports whether no earlier holder can write anymore. That stays so, because Fence fails unless its caller still
-// holds the lock afterward.
+// isCleared reports whether no earlier holder can write anymore. That stays so, because no node confirms a fence that such a
+// holder raises later.
 func (f *Fencer) isCleared(of backend.Fence) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.cleared[of.Key] == of.Token
 }
 
-func (f *Fencer) noteCleared(of backend.Fence) {
+// remember adds a fence to Fencer.cleared or Fencer.confirmed.
+func (f *Fencer) remember(tokens *map[string]uint64, of backend.Fence) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cleared == nil || len(f.cleared) >= maxCleared {
-		f.cleared = map[string]uint64{}
+	if *tokens == nil || len(*tokens) >= maxRemembered {
+		*tokens = map[string]uint64{}
 	}
-	f.cleared[of.Key] = of.Token
+	(*tokens)[of.Key] = of.Token
 }
