@@ -130,3 +130,29 @@ func TestServiceStopsPromptly(t *testing.T) {
 		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }
+
+// The seeds may name only some machines. If those stop together, all of them leave the ring.
+func TestSeedsThatHaveLeftTogetherReturn(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		var configs []Config
+		address := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", 7000+i) }
+		copies := startCopies(t, nil, 5, func(cfg *Config) {
+			cfg.GossipAddr, cfg.Seeds = address(len(configs)), []string{address(0), address(1)}
+			configs = append(configs, *cfg)
+		})
+		awaitCopies(t, copies)
+		put(t, copies[0].Node(), "key", "value")
+		for _, seed := range copies[:2] {
+			require.NoError(t, stopAndClose(t, seed))
+			require.True(t, seed.Left())
+		}
+
+		for i := range 2 {
+			require.NoError(t, core.Sleep(t.Context(), time.Minute))
+			copies[i] = startInstance(t, configs[i])
+		}
+		awaitCopies(t, copies)
+		require.Equal(t, "value", get(t, copies[0].Node(), "key"))
+	})
+}

@@ -38,7 +38,7 @@ type Config struct {
 	// RingName and Datacenter restrict which ring the node joins: the names must be equal, and so must the
 	// datacenters if both sides have one.
 	RingName, Datacenter string
-	// FormerMember lets a node without seeds join a ring that contacts it, even if that ring does not ask for it
+	// FormerMember lets a node whose seeds lead to no ring join one that contacts it, even if that ring does not ask for it
 	// by name.
 	FormerMember bool
 	// Keys are AES-128, AES-192 or AES-256 keys of 16, 24 or 32 bytes. The first key encrypts all outgoing

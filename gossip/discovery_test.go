@@ -85,6 +85,33 @@ func TestNodeAtMissingMembersAddress(t *testing.T) {
 	}
 }
 
+// A former member may have been given the seeds of another ring, while its old one still contacts it.
+func TestFormerMemberFollowsItsSeeds(t *testing.T) {
+	for name, test := range map[string]struct {
+		expect      int
+		down, joins bool
+	}{
+		"the seed awaits a ring": {joins: true},
+		"the seed is a founder":  {expect: 3},
+		"the seed is down":       {down: true},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			c := scopedConfig("seed", "", "", "")
+			c.Expect = test.expect
+			seed := start(t, c)
+			c = scopedConfig("x", "", "", "", seed)
+			c.FormerMember = true
+			if test.down {
+				require.NoError(t, seed.Close())
+			}
+			x := start(t, c)
+			start(t, scopedConfig("a", ringA, "", "", x))
+			<-time.After(time.Minute)
+			require.Equal(t, test.joins, x.Self().RingID == ringA)
+		})
+	}
+}
+
 // TestRefusedRingIsJoinedThroughSeed checks that a refusal ends once a seed is in the ring.
 func TestRefusedRingIsJoinedThroughSeed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
