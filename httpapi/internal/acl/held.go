@@ -6,12 +6,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // A standby ring holds the other ring's records beside its keys, so that a promotion has them even if the backups are out of
-// reach. They have no effect until then.
+// reach. Until then, they grant nothing.
 
 // heldRecord begins the name of such a record.
 const heldRecord = "held/"
@@ -49,4 +50,31 @@ func (res *Resolver) Held(ctx context.Context) (map[string][]byte, error) {
 		records[strings.TrimPrefix(name, heldRecord)] = e.Value
 	}
 	return records, err
+}
+
+// DropRevoked deletes the tokens that the ring of the records has deleted, or no longer lets manage ACLs. A standby ring that has
+// served before shares that ring's tokens, which could promote it, and read the keys that it has got since. The caller's token
+// and the initial one stay, and so do all if none could manage the ring afterward, because an emergency needs them.
+func (res *Resolver) DropRevoked(ctx context.Context, records map[string][]byte, caller string) error {
+	from, err := res.readSaved(records)
+	if err != nil {
+		return err
+	}
+	return res.commit(ctx, func(ring *aclSnapshot) (ops []backend.TxnOp, _ error) {
+		hasManager, now := false, time.Now()
+		for hash, t := range ring.tokens.all() {
+			theirs := from.tokens.get(hash)
+			isRevoked := from.isDeleted(tokenRecord+hash) || theirs != nil && ring.mayManage(t) && !from.mayManage(theirs)
+			isSpared := hash == anonymousHash || hash == callerHash(caller) || res.initial != "" && hash == hashOf(res.initial)
+			if isRevoked && !isSpared {
+				ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + hash})
+			} else {
+				hasManager = hasManager || !t.expired(now) && ring.mayManage(t)
+			}
+		}
+		if !hasManager {
+			return nil, nil
+		}
+		return ops, nil
+	})
 }

@@ -88,7 +88,7 @@ func (p *restorePlan) addTokens(policyIDs, roleIDs idMap, now time.Time) {
 			// The whole accessor may be another token's secret.
 			p.notes = append(p.notes, fmt.Sprintf("token %.8s (%.60q) is left out, because its accessor or secret is already in use", t.Accessor, t.Description))
 		default:
-			accessors[accessor], t.Inherited = true, t.Inherited || p.from.mayManage(saved)
+			accessors[accessor], t.Inherited = true, true
 			p.after.add(tokenRecord+t.hash, &t)
 		}
 	}

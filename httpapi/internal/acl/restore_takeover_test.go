@@ -93,3 +93,41 @@ func TestTakeOver(t *testing.T) {
 		west.expect("denied", "", "k")
 	})
 }
+
+func TestDropRevoked(t *testing.T) {
+	follow := func(s, other *scenario, caller string) {
+		require.NoError(s, s.manager.DropRevoked(s.Context(), recordsOf(s.T, other.ring), caller))
+		after(maxAge)
+	}
+	runScenario(t, "a standby ring loses what the other ring has deleted, and keeps its own", func(prod *scenario) {
+		west := prod.region()
+		follow(west, prod, "")
+		west.expect("allowed", west.root, "k")
+		west.takeOver(prod, west.root)
+		follow(prod, west, "")
+		prod.expect("allowed", prod.secret, "app/k")
+		west.deleteSecret(prod.secret)
+		follow(prod, west, "")
+		prod.expect("unknown", prod.secret, "app/k")
+		prod.expect("allowed", prod.root, "k")
+	})
+	runScenario(t, "a token that may no longer manage the other ring cannot promote this one", func(prod *scenario) {
+		admin, secret, err := prod.manager.PutToken(prod.Context(), Token{Policies: []string{ManagementPolicy}}, "", true)
+		require.NoError(prod, err)
+		west := prod.region()
+		west.takeOver(prod, west.root)
+		_, _, err = west.manager.PutToken(west.Context(), Token{Accessor: admin.Accessor, Policies: []string{"limit"}}, "", false)
+		require.NoError(west, err)
+		follow(prod, west, secret)
+		prod.expect("allowed", secret, "k")
+		follow(prod, west, "")
+		prod.expect("unknown", secret, "k")
+	})
+	runScenario(t, "somebody can still promote it", func(prod *scenario) {
+		west := prod.region()
+		west.takeOver(prod, west.root)
+		west.deleteSecret(prod.root)
+		follow(prod, west, "")
+		prod.expect("allowed", prod.root, "k")
+	})
+}

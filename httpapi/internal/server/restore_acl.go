@@ -96,6 +96,9 @@ func (a *aclRestore) restore(ctx context.Context) (done acl.Restored, err error)
 	case a.in.updatesStandby() && a.in.info.Chain.From != "" && len(records) == 0: // They have not changed.
 		return done, nil
 	case a.in.updatesStandby():
+		if err := a.resolver.DropRevoked(ctx, records, a.opts.Caller); err != nil {
+			return done, err
+		}
 		return done, a.resolver.Hold(ctx, records)
 	case a.held != nil:
 		records = a.held

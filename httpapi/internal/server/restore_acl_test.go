@@ -104,6 +104,23 @@ func TestStandbyHoldsTheOtherRingsTokens(t *testing.T) {
 	require.Empty(t, held)
 }
 
+func TestStandbyDropsTheTokensThatTheOtherRingHasRevoked(t *testing.T) {
+	t.Parallel()
+	old, root, _ := serveWithACLs(t, func(c *Config) {
+		c.Backend = standbyRing{&restorable{Recorder: c.Backend.(*apitest.Recorder)}}
+	})
+	token := old.TokenFor(root, "reader", `key_prefix "" { policy = "read" }`)
+	next := ringWithoutACLs(t)
+	require.Equal(t, 200, next.Send("PUT", "/v1/snapshot?take-over", old.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body).Status)
+	self, err := next.handler.resolver.Self(t.Context(), token)
+	require.NoError(t, err)
+	require.Equal(t, 200, next.Send("DELETE", "/v1/acl/token/"+self.Accessor, "", wire.HeaderToken, root).Status)
+
+	update := chained(t, next.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body, snapfile.Chain{Hold: "1"})
+	require.Equal(t, 200, old.Send("PUT", "/v1/snapshot?replace&keys-only", update, wire.HeaderToken, root).Status)
+	require.Equal(t, 403, old.Send("GET", "/v1/kv/k", "", wire.HeaderToken, token).Status)
+}
+
 // A follower of 0.7.0 sends no records, and an agent of that version holds none.
 func TestStandbyOpensToAnyoneOnlyIfTheOtherRingHadNoACLs(t *testing.T) {
 	t.Parallel()
