@@ -26,8 +26,8 @@ type Instance struct {
 	cfg  Config
 	done chan struct{}
 	wg   sync.WaitGroup
-	// admit is Config.AdmitWrite.
-	admit func(context.Context) error
+	// admit is Config.AdmitWrite, and admitReader Config.AdmitRead.
+	admit, admitReader func(context.Context) error
 	// used is set once the ring has answered a host, who must not take an empty ring for it.
 	used atomic.Bool
 
@@ -62,7 +62,7 @@ func openOrStandIn(cfg Config) (*Node, error) {
 // newInstance returns an Instance for a node that is already open.
 func newInstance(node *Node) *Instance {
 	i := &Instance{cfg: node.cfg, node: node, http: node.cfg.HTTPAddr, done: make(chan struct{}), next: make(chan struct{}), left: make(chan struct{})}
-	i.admit = node.cfg.AdmitWrite
+	i.admit, i.admitReader = node.cfg.AdmitWrite, node.cfg.AdmitRead
 	i.keeper = locking.New(lockStore{i}, nil)
 	i.wg.Go(i.supervise)
 	return i
@@ -353,9 +353,9 @@ func withNode[R any](ctx context.Context, i *Instance, f func(*Node) (R, error))
 	}
 }
 
-// withBoundNode is withNode for a host's requests. It waits for a ring, fails during a restore, and passes
+// withTermNode is withNode for requests that use the ring's keys. It waits for a ring, fails during a restore, and passes
 // f a context that is bound to the current term, so that its operations fail once a restore begins.
-func withBoundNode[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (R, error) {
+func withTermNode[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (R, error) {
 	return withNode(ctx, i, func(n *Node) (none R, _ error) {
 		ctx, err := n.core.BindTerm(ctx, "")
 		if err != nil {

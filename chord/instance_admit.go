@@ -15,6 +15,24 @@ func (i *Instance) admitWrite(ctx context.Context) error {
 	return i.admit(ctx)
 }
 
+// admitRead asks Config.AdmitRead.
+func (i *Instance) admitRead(ctx context.Context) error {
+	if i.admitReader == nil {
+		return nil
+	}
+	return i.admitReader(ctx)
+}
+
+// withBoundNode is withTermNode for a host's requests. It admits one after the wait for a ring, which may be long.
+func withBoundNode[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (R, error) {
+	return withTermNode(ctx, i, func(ctx context.Context, n *Node) (none R, _ error) {
+		if err := i.admitRead(ctx); err != nil {
+			return none, err
+		}
+		return f(ctx, n)
+	})
+}
+
 // withWritingNode is withBoundNode for a host's request that changes the ring.
 func withWritingNode[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (none R, _ error) {
 	if err := i.admitWrite(ctx); err != nil {

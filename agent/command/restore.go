@@ -36,7 +36,7 @@ the temporary directory or, without one, in the data directory or in memory.
 
 If the data is another ring's, say what becomes of that ring. -take-over leaves a mark
 in its snapshot_dir, and needs -no-mark for files from anywhere else. While the mark
-exists, that ring admits no writer and saves nothing. Its tokens, policies and roles
+exists, that ring serves no keys and saves nothing. Its tokens, policies and roles
 replace this ring's, except that yours and the agent's initial_management_token stay.
 With -drill, that ring stays in service.
 
@@ -60,7 +60,7 @@ or -yes.`
 	c.flags.BoolVar(&r.noSave, "no-save", false, "With -replace, do not save the existing keys first")
 	c.flags.BoolVar(&r.abandon, "abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.flags.BoolVar(&r.standby, "standby", false, "With -at, keep the ring closed, as a standby")
-	c.flags.BoolVar(&r.takeOver, "take-over", false, "Replace the ring that saved the data, which then admits no writer")
+	c.flags.BoolVar(&r.takeOver, "take-over", false, "Replace the ring that saved the data, which then serves no keys")
 	c.flags.BoolVar(&r.noMark, "no-mark", false, "With -take-over, leave no mark, so that the other ring can still serve")
 	c.flags.BoolVar(&r.drill, "drill", false, "Open a copy of the ring that saved the data, which stays in service")
 	c.flags.BoolVar(&r.unprotected, "unprotected", false, "With -at standby, state that the other ring had no ACLs, if the standby does not know")

@@ -131,6 +131,9 @@ func (r *restoreCommand) inspectRing(ctx context.Context) (held *ringadmin.Stand
 		if status.Halted || r.request.Replace {
 			return nil
 		}
+		if isReplaced(status) { // It lists no keys.
+			return errHoldsKeys
+		}
 		page, err := agent.List(ctx, backend.ListQuery{Limit: 1})
 		if err == nil && len(page.Items) > 0 { // Otherwise the agent decides.
 			return errHoldsKeys

@@ -23,7 +23,7 @@ const (
 )
 
 const intentMissing = `nothing was changed, because this data belongs to the ring %s. Repeat the command with one of these flags:
-  -take-over  This ring replaces that one, which then admits no writer.
+  -take-over  This ring replaces that one, which then serves no keys.
   -drill      This ring is only a copy, and that one stays in service.`
 
 const stillRunningWarning = `warning: the other ring has saved a point only %v ago, so it may still be running.
@@ -45,7 +45,7 @@ To prevent that, %s
 const markFailed = `nothing was changed, because the mark that stops the other ring could not be written: %w
 Use credentials that may write to %s. If there are none, add -no-mark, and keep that ring from serving yourself`
 
-const markedNotice = "the ring %s is marked as replaced in %s. With that as its snapshot_dir, it admits no writer within a minute, or when it returns\n"
+const markedNotice = "the ring %s is marked as replaced in %s. With that as its snapshot_dir, it serves no keys within a minute, or when it returns\n"
 
 const markStaysNotice = `The mark stays, so repeat this command. To keep the ring %s in service instead, run this there:
 chord-plugin snapshot forget -promotion

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,7 +16,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
-	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // periodicSave is the state of snapshot save -every.
@@ -106,9 +104,7 @@ var errReplaced = backend.Errorf(backend.NotReady, "", "another ring "+phrase.Ri
 func (p *periodicSave) isReplaced(ctx context.Context) (replaced bool) {
 	_ = p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error { // The token need not be able to read the status.
 		status, err := agent.Status(ctx)
-		if err == nil && status.Diagnostics != nil {
-			replaced = slices.ContainsFunc(*status.Diagnostics, func(d ringadmin.Diagnostic) bool { return d.Kind == problem.RingReplaced.Name })
-		}
+		replaced = err == nil && isReplaced(status)
 		return err
 	})
 	return replaced
@@ -186,8 +182,8 @@ func newSnapshotForget(s *streams) *command {
 	c.text = `NAME is a node that had snapshot_dir, or a machine that ran snapshot save -every, as
 status names it. No file is deleted. A schedule that still runs registers again.
 
-With -promotion, a ring that another has taken over from deletes its marks, and admits
-writers again. Stop those of the other ring first, or the data of the two diverges.`
+With -promotion, a ring that another has taken over from deletes its marks, and serves
+again. Stop the writers of the other ring first, or the data of the two diverges.`
 	c.maxArgs = 1
 	promotion := c.flags.Bool("promotion", false, "Put this ring back into service after another has taken over")
 	a := addConnectionFlags(s, c.flags, defaultTimeout, "Time out after this `DURATION`. Default: "+defaultTimeout.String()).mutating()
@@ -195,7 +191,7 @@ writers again. Stop those of the other ring first, or the data of the two diverg
 		if *promotion == (len(args) == 1) {
 			return usagef("expected either NAME or -promotion\nUsage: %s", c.usageLine())
 		}
-		name, result := backup.PromotionName, "the ring admits writers, and no mark of an earlier takeover applies"
+		name, result := backup.PromotionName, "the ring serves, and no mark of an earlier takeover applies"
 		if !*promotion {
 			name, result = args[0], "the ring no longer expects snapshots from "+args[0]
 		}

@@ -133,6 +133,13 @@ func isHealthy(s *ringadmin.Status) bool {
 	return serves && s.Change == "" && len(problem.In(s, ringadmin.SeverityProblem)) == 0
 }
 
+// isReplaced reports whether another ring is known to have taken over.
+func isReplaced(s *ringadmin.Status) bool {
+	return slices.ContainsFunc(problem.In(s, ringadmin.SeverityProblem), func(d ringadmin.Diagnostic) bool {
+		return d.Kind == problem.RingReplaced.Name
+	})
+}
+
 // withKind returns the message of a diagnostic, followed by its kind unless the agent is too old to report one.
 func withKind(d ringadmin.Diagnostic) string {
 	if d.Kind == "" {
@@ -147,7 +154,7 @@ func healthSummary(s *ringadmin.Status) (lines []string) {
 	switch {
 	case s.Standby != nil:
 		lines = append(lines, standby.Describe(s.Standby)+"; it serves no keys until you promote it")
-	case s.Halted:
+	case s.Halted, isReplaced(s):
 		lines = append(lines, "no keys are available at the moment")
 	case s.MayFail == nil:
 	case *s.MayFail < 0 && s.Unhealthy != nil && slices.ContainsFunc(*s.Unhealthy, func(m ringadmin.MemberCondition) bool { return m.Condition != "down" }):

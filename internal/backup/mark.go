@@ -44,7 +44,7 @@ func NewMarkName(ring, by string) string {
 // PutMark stores a mark.
 func PutMark(ctx context.Context, s Store, name string) error {
 	write := func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, "Another ring has taken over. While this file exists, the replaced ring admits no writer, and saves nothing.")
+		_, err := fmt.Fprintln(w, "Another ring has taken over. While this file exists, the replaced ring serves no keys, and saves nothing.")
 		return err
 	}
 	return s.Put(ctx, name, true, write, func(io.Reader) error { return nil })

@@ -183,7 +183,7 @@ var (
 	IncrementFailing = define("increment_failing", warning, "backups.md#save-increments",
 		"Increments fail or wait for a snapshot, but none is overdue yet.", "Correct the error in the message, if it lasts.")
 	RingReplaced = define("ring_replaced", problem, "standby.md#when-the-lost-region-returns",
-		"Another ring has taken over. This ring admits no writer, and saves nothing.",
+		"Another ring has taken over. This ring serves no keys, and saves nothing.",
 		"Make it the standby ring of that one. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",

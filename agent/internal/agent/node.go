@@ -138,7 +138,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		conf.HTTPAddr = c.advertisedHTTP(n.httpAddr)
 	}
 	conf.Logger, conf.Metrics, conf.Version = logger, m.all, version
-	conf.AdmitWrite = n.admitWrite
+	conf.AdmitWrite, conf.AdmitRead = n.admitWrite, n.AdmitRead
 	changed := make(chan struct{}, 1)
 	conf.MembersChanged = func() {
 		select {

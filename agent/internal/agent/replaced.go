@@ -17,9 +17,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// A ring that another has replaced admits no writer and saves nothing. Its servers would serve old data and revoke live
-// leases, and its snapshots would push out the history. It keeps serving reads, so that the operator can save what the
-// other ring lacks. Package backup finds the marks.
+// A ring that another has replaced serves no keys and saves nothing. It would give old data to revoked tokens, its servers
+// would revoke live leases, and its snapshots would push out the history. The operator can still ask for a snapshot, to
+// save what the other ring lacks. Package backup finds the marks.
 
 const (
 	// lookInterval is how often a node looks for marks in its target.
@@ -34,7 +34,7 @@ const (
 	promotionSource = "promotion"
 )
 
-const replacedText = "the ring %s " + phrase.RingReplaced + ", so this one admits no writer, and saves nothing. " +
+const replacedText = "the ring %s " + phrase.RingReplaced + ", so this one serves no keys, and saves nothing. " +
 	"Make it the standby of that ring: chord-plugin snapshot restore -at latest -standby -replace -identity KEY DIR, with the " +
 	"backup key and the snapshot_dir of that ring. To serve from this ring again instead, stop the writers of that one, and run " +
 	"chord-plugin snapshot forget -promotion"
@@ -87,7 +87,20 @@ func (n *Node) admitWrite(ctx context.Context) error {
 	return n.replacement.refusal()
 }
 
-// awaitFirstLook delays a write at a starting node. The wait begins only with the quorum, which a region that returns
+// AdmitRead implements chord.Config.AdmitRead, and lets the HTTP API refuse an export. A node without a quorum cannot learn of
+// a mark, and still serves stale reads.
+func (n *Node) AdmitRead(ctx context.Context) error {
+	select {
+	case <-n.replacement.firstLook.Done():
+	default:
+		if n.HasQuorum() {
+			return n.admitWrite(ctx)
+		}
+	}
+	return n.replacement.refusal()
+}
+
+// awaitFirstLook delays a call at a starting node. The wait begins only with the quorum, which a region that returns
 // may take long to regain.
 func (n *Node) awaitFirstLook(ctx context.Context) error {
 	if !n.HasQuorum() {
@@ -146,7 +159,8 @@ func (n *Node) followMarks(ctx context.Context) {
 func (n *Node) endTerms(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	_ = activehost.EndTerms(ctx, n.Instance, slices.Concat(n.hostPrefixes, []string{"", hostkeys.ConsulPrefix})...) // It is repeated.
+	// The Instance would refuse to read the locks.
+	_ = activehost.EndTerms(ctx, n.Instance.Node(), slices.Concat(n.hostPrefixes, []string{"", hostkeys.ConsulPrefix})...) // It is repeated.
 }
 
 // readReplacement adopts the ring's record of its marks.

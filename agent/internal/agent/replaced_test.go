@@ -26,7 +26,7 @@ func putKey(t *testing.T, n *Node) error {
 	return err
 }
 
-func TestRingThatReturnsAfterATakeoverAdmitsNoWriter(t *testing.T) {
+func TestRingThatReturnsAfterATakeoverServesNoKeys(t *testing.T) {
 	for _, increment := range []string{"1s", ""} {
 		t.Run("increment="+increment, func(t *testing.T) {
 			target, ctx := t.TempDir(), t.Context()
@@ -42,9 +42,13 @@ func TestRingThatReturnsAfterATakeoverAdmitsNoWriter(t *testing.T) {
 			mark := markRing(t, target, ringID)
 			n = openEmbedded(t, settings)
 			require.ErrorContains(t, putKey(t, n), "the ring west has replaced this one", "the very first write")
+			require.NoError(t, n.Close())
+			n = openEmbedded(t, settings)
+			_, err := n.ForHost().Get(ctx, "app/key", backend.GetOptions{})
+			require.ErrorContains(t, err, "has replaced this one", "the very first read")
 			awaitNotice(t, n, "the ring west has replaced this one", true)
 			require.True(t, backup.IsClosed(n.admitSave(ctx)))
-			_, err := (&snapshotSaver{node: n}).saveTo(ctx, nil)
+			_, err = (&snapshotSaver{node: n}).saveTo(ctx, nil)
 			require.True(t, backup.IsClosed(err), err)
 
 			_, _, err = n.RestoreWithRecords(ctx, ringadmin.RestoreOptions{Replace: true}, noEntries, nil)
@@ -54,6 +58,7 @@ func TestRingThatReturnsAfterATakeoverAdmitsNoWriter(t *testing.T) {
 			require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
 			require.NoError(t, putKey(t, n))
 			require.NoFileExists(t, mark)
+			require.True(t, n.Health().Ready())
 			awaitNotice(t, n, "has replaced this one", false)
 		})
 	}
@@ -98,15 +103,23 @@ func TestRingThatRunsThroughATakeoverStops(t *testing.T) {
 		"TryLock":       func() (any, error) { return host.TryLock(ctx, lock) },
 		"CreateSession": func() (any, error) { return newSession() },
 		"RenewSession":  func() (any, error) { return host.RenewSession(ctx, worker.ID) },
+		"Get":           func() (any, error) { return host.Get(ctx, "app/key", backend.GetOptions{}) },
+		"stale Get":     func() (any, error) { return host.Get(ctx, "app/key", backend.GetOptions{Stale: true}) },
+		"List":          func() (any, error) { return host.List(ctx, backend.ListQuery{}) },
+		"ListStream":    func() (any, error) { return nil, n.ListStream(ctx, "", true, nil) },
+		"reading Txn":   func() (any, error) { return host.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbGet, Key: "app/key"}}) },
+		"Begin":         func() (any, error) { return host.Begin(ctx, backend.TxOptions{ReadOnly: true}) },
+		"Watch":         func() (any, error) { return host.Watch(ctx, backend.WatchQuery{}) },
+		"Changes":       func() (any, error) { return host.Changes(ctx, backend.ChangesQuery{}) },
 	} {
 		_, err := try()
 		require.ErrorIs(t, err, backend.ErrNotReady, name)
 		require.ErrorContains(t, err, "has replaced this one", name)
 	}
-	_, err = host.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbGet, Key: "app/key"}})
-	require.NoError(t, err, "reads go on")
+	require.False(t, n.Health().Ready())
+	require.NoError(t, n.ReadInstant(ctx, func(ringadmin.Instance) error { return nil }), "the operator can save its keys")
 	require.Eventually(t, func() bool {
-		lock, err := n.Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
+		lock, err := n.Instance.Node().Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
 		return err == nil && lock.Session == ""
 	}, time.Minute, 10*time.Millisecond, "the active server keeps its lock")
 }

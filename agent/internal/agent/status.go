@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
@@ -16,7 +17,7 @@ func (n *Node) Status(ctx context.Context) (*ringadmin.Status, error) {
 	if err != nil {
 		return status, err
 	}
-	if status.Quorum && !status.Halted {
+	if status.Quorum && !status.Halted && !n.problems.Has(promotionSource) {
 		n.confirmHosts(ctx)
 		if n.lacksOwnCluster() { // status -check must not pass just after a restart.
 			unknown := problem.ServerNotReady.New("the agent at %q has yet to learn which server is active; ask again", n.name)
@@ -40,8 +41,11 @@ func (n *Node) Health() *ringadmin.Status {
 func (n *Node) Ping() { n.HasQuorum() }
 
 // addProblems adds the snapshot schedules, the servers, and the agent's own problems and warnings to the status of its
-// node. None of them affects readiness.
+// node. Of those, only a takeover by another ring affects readiness.
 func (n *Node) addProblems(status *ringadmin.Status) {
+	if n.problems.Has(promotionSource) {
+		status.NotReady = "another ring " + phrase.RingReplaced
+	}
 	schedules := n.backups.Schedules()
 	if status.Keys > 0 { // A schedule takes some seconds to notice the first keys.
 		for i := range schedules {

@@ -97,6 +97,11 @@ func (h *Handler) serveStream(a func(s *streamConn, r *http.Request) error) http
 	})
 }
 
+// A readGate is a backend that may refuse reads, although the operator can still save a whole snapshot.
+type readGate interface {
+	AdmitRead(ctx context.Context) error
+}
+
 // takeSnapshot handles GET /v1/snapshot.
 func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 	q, err := wire.ParseQuery(r)
@@ -111,6 +116,12 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 		return nil
 	}
 	whole := !q.Has("prefix")
+	gate, ok := h.unchecked.(readGate)
+	if ok && !whole {
+		if err := gate.AdmitRead(r.Context()); err != nil {
+			return err
+		}
+	}
 	src := &snapfile.Source{All: q.Has("all"), Info: snapfile.Info{Prefix: q.Get("prefix")}}
 	err = h.readInstant(r.Context(), from, whole, func(at ringadmin.Instance) error {
 		if !whole {

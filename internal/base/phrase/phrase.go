@@ -9,7 +9,7 @@ import "strings"
 const (
 	// RingClosed refuses a call during a restore or a forced removal, and at a standby ring.
 	RingClosed = "the ring serves nothing"
-	// RingReplaced refuses a write or a scheduled snapshot after another ring has taken over.
+	// RingReplaced refuses a call or a scheduled snapshot after another ring has taken over.
 	RingReplaced = "has replaced this one"
 	// RestoreTookOver ends a call that was in progress when a restore began.
 	RestoreTookOver = "took over the ring"
