@@ -35,7 +35,7 @@ the temporary directory or, without one, in the data directory or in memory.
 ` + pointHelp + `
 
 If the data is another ring's, say what becomes of that ring. -take-over leaves a mark
-in its snapshot_dir, and needs -no-mark for files from anywhere else. While the mark
+in its snapshot_dir, and needs -no-mark for a local FILE or a copy. While the mark
 exists, that ring serves no keys and saves nothing. Its tokens, policies and roles
 replace this ring's, except that yours and the agent's initial_management_token stay.
 With -drill, that ring stays in service.
@@ -123,8 +123,8 @@ func (r *restoreCommand) restoreFile(ctx context.Context, location string) error
 	}
 	from := origin{ring: backup.RingLabel(info.RingID, info.RingName), lastSaved: info.Time}
 	dir, file := filepath.Split(location)
-	if backup.IsBesideMarks(file, from.ring) {
-		from.target = cmp.Or(dir, ".")
+	if backup.IsURL(location) && backup.IsBesideMarks(file, from.ring) { // A local file is usually a copy.
+		from.target = dir
 	}
 	t, err := r.planTakeover(ctx, from)
 	if err != nil {

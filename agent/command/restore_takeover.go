@@ -35,8 +35,8 @@ const otherRingNotice = "This data belongs to the ring %s. The restore does not 
 const ownRingNotice = "This data is the ring's own, so there is nothing to take over, and no token is deleted.\n"
 
 const noPlaceForMark = `nothing was changed, because -take-over cannot stop the other ring from here. A ring looks for the mark only in its
-snapshot_dir, and this command names neither that nor a file that the ring has saved there. Name that, or add -no-mark,
-and keep that ring from serving yourself`
+snapshot_dir, and this command does not name that. Name it with -at, or add -no-mark, and keep
+that ring from serving yourself`
 
 const unmarkedWarning = `warning: the other ring will not learn of this takeover, and will serve its old data when it returns.
 To prevent that, %s

@@ -215,8 +215,8 @@ func TestOpeningAnotherRingsFilesNeedsAnIntent(t *testing.T) {
 // The other ring looks for a mark only in its snapshot_dir.
 func TestTakeoverMarksOrRefuses(t *testing.T) {
 	for source, canMark := range map[string]bool{
-		"-at latest target": true, "target/SCHEDULED": true, "-at standby target": true,
-		"-at latest periodic": false, "-at latest named": false, "ring.snap": false, "-at standby": false,
+		"-at latest target": true, "-at standby target": true,
+		"target/SCHEDULED": false, "-at latest periodic": false, "-at latest named": false, "ring.snap": false, "-at standby": false,
 	} {
 		newRing := func() *restoredRing {
 			ring := &restoredRing{status: ringadmin.Status{RingID: "4567cdef"}}
