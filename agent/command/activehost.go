@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/activeserver"
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -14,9 +13,6 @@ import (
 
 // A command that changes the keys of an active Vault or OpenBao server needs a confirmation, and afterward ends that
 // server's term.
-
-// hostSearchTimeout is the longest that the search for such servers delays a command.
-const hostSearchTimeout = 3 * time.Second
 
 const yesUsage = "Do not ask for confirmation if a Vault or OpenBao server is active"
 
@@ -48,8 +44,7 @@ func (a *clientFlags) newHostGuard(agent *httpapi.Client, yes bool) *hostGuard {
 	return &hostGuard{clientFlags: a, agent: agent, yes: yes}
 }
 
-// confirm returns an error if a change affects an active server, unless the user agrees. A ring that does not answer stops
-// no command, because a restore must work in one that serves nothing else.
+// confirm returns an error if a change affects an active server, or if the ring does not say, unless the user agrees.
 func (g *hostGuard) confirm(ctx context.Context, change activeserver.Change) error {
 	terms, complete := g.find(ctx, change)
 	switch {
@@ -57,18 +52,20 @@ func (g *hostGuard) confirm(ctx context.Context, change activeserver.Change) err
 		return fmt.Errorf("nothing was changed: %w", ctx.Err())
 	case len(terms) > 0:
 		fmt.Fprintf(g.stderr, activeHostWarning, quoted(terms.Locks()))
+	case !complete:
+		fmt.Fprint(g.stderr, uncheckedHostWarning)
+	}
+	if len(terms) > 0 || !complete {
 		if err := g.requireConfirmation(ctx, g.yes); err != nil {
 			return err
 		}
-	case !complete:
-		fmt.Fprint(g.stderr, uncheckedHostWarning)
 	}
 	g.change, g.terms = &change, terms
 	return nil
 }
 
 func (g *hostGuard) find(ctx context.Context, change activeserver.Change) (_ activeserver.Terms, complete bool) {
-	ctx, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, g.timeout))
+	ctx, cancel := context.WithTimeout(ctx, min(defaultTimeout, g.timeout))
 	defer cancel()
 	return activeserver.Find(ctx, g.agent, change)
 }

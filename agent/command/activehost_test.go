@@ -17,9 +17,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
-// deleteThrough runs a recursive delete at an agent of store, and returns its output. intercept sees each read
-// of a key or a session, and reports whether it has answered.
-func deleteThrough(t *testing.T, store *memory.Store, intercept func(http.ResponseWriter, *http.Request) bool) string {
+// serveIntercepted returns the URL of an agent of store. intercept sees each read of a lock or a session, and reports
+// whether it has answered.
+func serveIntercepted(t *testing.T, store *memory.Store, intercept func(http.ResponseWriter, *http.Request) bool) string {
 	handler := httpapi.New(httpapi.Config{Backend: store, Admin: &scripted{}})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
@@ -34,14 +34,29 @@ func deleteThrough(t *testing.T, store *memory.Store, intercept func(http.Respon
 		require.NoError(t, handler.Close())
 		require.NoError(t, store.Close())
 	})
+	return server.URL
+}
+
+// deleteThrough runs a recursive delete at such an agent, and returns its output.
+func deleteThrough(t *testing.T, store *memory.Store, intercept func(http.ResponseWriter, *http.Request) bool) string {
 	var out bytes.Buffer
-	args := []string{"kv", "delete", "-recurse", "-yes", "prod/logical/", "-http-addr", server.URL}
+	args := []string{"kv", "delete", "-recurse", "-yes", "prod/logical/", "-timeout", "3s", "-http-addr", serveIntercepted(t, store, intercept)}
 	require.Zero(t, run(t.Context(), args, nil, &out, &out), out.String())
 	require.Contains(t, out.String(), "deleted 0 keys")
 	return out.String()
 }
 
-func TestFailedHostSearchStopsNothing(t *testing.T) {
+func TestFailedHostSearchNeedsAConfirmation(t *testing.T) {
+	url := serveIntercepted(t, memory.New(backend.DefaultLimits()), func(w http.ResponseWriter, _ *http.Request) bool {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
+	var out bytes.Buffer
+	require.NotZero(t, run(t.Context(), []string{"kv", "put", "core/keyring", "v", "-http-addr", url}, nil, &out, &out))
+	require.Contains(t, out.String(), "nothing was changed; add -yes")
+}
+
+func TestFailedHostSearchStopsNothingWithYes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		status int // 0 for no answer
 		warns  bool

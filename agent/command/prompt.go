@@ -53,19 +53,13 @@ func (s *streams) readLine(ctx context.Context) (string, error) {
 	}
 }
 
-// confirmAtTerminal asks whether to go on after a warning, unless yes is set or nobody could answer.
-func (s *streams) confirmAtTerminal(ctx context.Context, yes bool) error {
-	// A script that captures standard error would wait for the answer to a question that nobody sees.
-	if yes || !isTerminal(s.stdin) || !isTerminal(s.stderr) {
-		return nil
-	}
-	return s.askYes(ctx)
-}
-
-// requireConfirmation is like confirmAtTerminal, but fails if nobody could answer.
+// requireConfirmation asks whether to go on after a warning, unless yes is set. It fails if nobody could answer.
 func (s *streams) requireConfirmation(ctx context.Context, yes bool) error {
-	if !yes && !(isTerminal(s.stdin) && isTerminal(s.stderr)) {
+	switch {
+	case yes:
+		return nil
+	case !isTerminal(s.stdin) || !isTerminal(s.stderr): // A script that captures standard error would not show the question.
 		return errors.New("nothing was changed; add -yes to continue anyway")
 	}
-	return s.confirmAtTerminal(ctx, yes)
+	return s.askYes(ctx)
 }

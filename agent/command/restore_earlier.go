@@ -26,7 +26,7 @@ save them elsewhere with chord-plugin snapshot save, and add -no-save.
 // earlierKeys is the file with the keys that a restore replaces. Its path is empty if there is none.
 type earlierKeys struct{ path string }
 
-// saveEarlierKeys saves the ring if it serves keys. If that fails, it warns, and asks at a terminal whether to go on.
+// saveEarlierKeys saves the ring if it serves keys. If that fails, it warns, and needs a confirmation.
 func (r *restoreCommand) saveEarlierKeys(ctx context.Context) (earlierKeys, error) {
 	if r.noSave {
 		return earlierKeys{}, nil
@@ -45,7 +45,7 @@ func (r *restoreCommand) saveEarlierKeys(ctx context.Context) (earlierKeys, erro
 			"They may include writes that the other ring lacks. Save them with chord-plugin snapshot save, and add -no-save", err)
 	}
 	fmt.Fprintf(r.stderr, unsavedWarning, err)
-	return earlierKeys{}, r.confirmAtTerminal(ctx, r.yes)
+	return earlierKeys{}, r.requireConfirmation(ctx, r.yes)
 }
 
 func (r *restoreCommand) trySaveEarlierKeys(ctx context.Context) (path string, _ error) {

@@ -346,7 +346,7 @@ func TestRestoreWithoutEarlierKeys(t *testing.T) {
 		"-no-save":              {&restoredRing{}, "-replace -no-save ring.snap", false},
 		"the ring is closed":    {&restoredRing{snapshotErr: closed}, "-replace ring.snap", false},
 		"-no-save at a standby": {&restoredRing{}, "-replace -no-save -standby -yes -at latest target", false},
-		"the save fails":        {&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace ring.snap", true},
+		"the save fails":        {&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace -yes ring.snap", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out := tc.ring.restore(t.Context(), t, tc.args)
@@ -410,6 +410,7 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"a standby of itself": {
 			&restoredRing{status: ringadmin.Status{RingID: otherRing}}, "-replace -standby -yes -at latest target", "its own standby",
 		},
+		"a ring with unsaved keys": {&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace ring.snap", "add -yes"},
 		"a standby with unsaved keys": {
 			&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace -standby -yes -at latest target", "could not be saved",
 		},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
@@ -33,7 +34,7 @@ func (t Terms) End(ctx context.Context, agent *httpapi.Client) (err error) {
 
 // Find returns the terms of the servers that a change affects. It lists no keys, and makes no request for single keys that
 // cannot be a server's. complete is false if the ring was unavailable. What the token may not read, or the agent does not
-// support, counts as not held.
+// support, counts as not held. So do the locks of a closed ring, in which a restore must still work.
 func Find(ctx context.Context, agent *httpapi.Client, c Change) (_ Terms, complete bool) {
 	s := &search{agent: agent, change: c, terms: Terms{}}
 	clusters := slices.Compact(slices.Sorted(slices.Values(c.clusters)))
@@ -127,7 +128,7 @@ func (s *search) noteTerm(lock, session string) {
 func (s *search) noteError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if code := backend.CodeOf(err); code == backend.NoQuorum || code == backend.NotReady {
+	if code := backend.CodeOf(err); code == backend.NoQuorum || code == backend.NotReady && !backup.IsClosed(err) {
 		s.unavailable = true
 	}
 }
