@@ -124,6 +124,21 @@ func TestRingThatRunsThroughATakeoverStops(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond, "the active server keeps its lock")
 }
 
+// Until it does, it answers from its cache.
+func TestActiveServerLearnsOfATakeoverBeforeItsLockExpires(t *testing.T) {
+	target := t.TempDir()
+	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
+	lock, err := n.ForHost().Lock(t.Context(), backend.LockOptions{Key: hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: time.Hour}})
+	require.NoError(t, err)
+	markRing(t, target, n.Health().RingID)
+	require.NoError(t, n.lookForMarks(t.Context(), 0))
+	select {
+	case <-lock.Lost():
+	case <-time.After(time.Minute):
+		t.Fatal("the server still believes that it holds the lock")
+	}
+}
+
 func TestForgetCoversAMarkThatTheRingHasNotFound(t *testing.T) {
 	target := t.TempDir()
 	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
