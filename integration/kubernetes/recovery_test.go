@@ -50,7 +50,7 @@ func testRepair(t *testing.T) {
 	r.mustPipe(snapshot, "chord-0", "snapshot", "revert", "-", "-prefix", "data/", "-apply")
 	require.Contains(t, r.mustExec("chord-0", "kv", "get", "data/0"), "data/0")
 	r.mustExec("chord-0", "kv", "put", "data/mistake", "x")
-	r.mustPipe(snapshot, "chord-0", "snapshot", "restore", "-replace", "-")
+	r.mustPipe(snapshot, "chord-0", "snapshot", "restore", "-replace", "-no-save", "-")
 	r.mustExec("chord-0", "compact")
 	r.settle(3)
 
@@ -124,7 +124,7 @@ func testDisaster(t *testing.T) {
 	r.ringID, r.keys = "", saved
 	r.awaitAccepted()
 	r.settle(3)
-	r.mustPipe(salvaged, "chord-0", "snapshot", "restore", "-tokens", "-replace", "-")
+	r.mustPipe(salvaged, "chord-0", "snapshot", "restore", "-tokens", "-replace", "-no-save", "-")
 	r.keys = salvagedKeys
 	r.settle(3)
 }

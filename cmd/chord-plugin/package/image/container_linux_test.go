@@ -128,6 +128,6 @@ func TestContainers(t *testing.T) {
 	require.Error(t, err, "the root is read-only")
 	require.True(t, strings.HasPrefix(b.exec("", "debug -"), "\x1f\x8b"), "the bundle is compressed with gzip")
 	b.exec(b.exec("", "export -"), "import json - -prefix copy/")
-	b.exec(b.exec("", "snapshot save -"), "snapshot restore -replace -")
+	b.exec(b.exec("", "snapshot save -"), "snapshot restore -replace -no-save -")
 	require.Equal(t, "welcome", b.exec("", "kv get copy/greeting"))
 }
