@@ -34,6 +34,7 @@ type Instance struct {
 	mu      sync.Mutex
 	node    *Node
 	next    chan struct{} // closed when node is replaced, or has failed for good
+	ready   chan struct{} // closed when a node next begins to serve
 	http    string
 	left    chan struct{} // closed when the member has left the ring
 	closing bool
@@ -63,6 +64,7 @@ func openOrStandIn(cfg Config) (*Node, error) {
 func newInstance(node *Node) *Instance {
 	i := &Instance{cfg: node.cfg, node: node, http: node.cfg.HTTPAddr, done: make(chan struct{}), next: make(chan struct{}), left: make(chan struct{})}
 	i.admit, i.admitReader = node.cfg.AdmitWrite, node.cfg.AdmitRead
+	i.ready = make(chan struct{})
 	i.keeper = locking.New(lockStore{i}, nil)
 	i.wg.Go(i.supervise)
 	return i
@@ -85,9 +87,7 @@ func (i *Instance) supervise() {
 	defer close(i.done)
 	for {
 		node := i.Node()
-		select {
-		case <-node.Done():
-		case <-i.left:
+		if !i.awaitEnd(node) {
 			return
 		}
 		i.mu.Lock()
@@ -112,6 +112,24 @@ func (i *Instance) supervise() {
 		if !i.replace(next) {
 			next.Close()
 			return
+		}
+	}
+}
+
+// awaitEnd waits until a node has stopped, or returns false if the member has left the ring. It wakes the callers of Ready
+// if the node begins to serve.
+func (i *Instance) awaitEnd(node *Node) bool {
+	for ready := node.Ready(); ; ready = nil {
+		select {
+		case <-ready:
+			i.mu.Lock()
+			close(i.ready)
+			i.ready = make(chan struct{})
+			i.mu.Unlock()
+		case <-node.Done():
+			return true
+		case <-i.left:
+			return false
 		}
 	}
 }
@@ -229,8 +247,17 @@ func (i *Instance) Node() *Node {
 	return i.node
 }
 
-// Ready is closed once the current node serves.
-func (i *Instance) Ready() <-chan struct{} { return i.Node().Ready() }
+// Ready is closed once the current node serves, or a successor if that node is replaced first.
+func (i *Instance) Ready() <-chan struct{} {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	select {
+	case <-i.node.Ready():
+		return i.node.Ready()
+	default:
+		return i.ready
+	}
+}
 
 // Done is closed when the instance is done. Err then says why.
 func (i *Instance) Done() <-chan struct{} { return i.done }

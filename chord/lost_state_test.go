@@ -214,3 +214,21 @@ func TestDamagedPeersDoNotCover(t *testing.T) {
 		eventually(t, func() bool { return third.ID() == nodes[2].ID() }, "the member returns to its store")
 	})
 }
+
+// An agent begins to save snapshots and to look for the mark of a takeover once its instance is ready.
+func TestInstanceIsReadyAlthoughItsFirstNodeNeverWas(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		old := nodes[2].Node()
+		stopInstances(t, nodes[2])
+		loseTables(t, configs[2])
+		nodes[2] = startInstance(t, configs[2])
+		ready := nodes[2].Ready()
+		requireStartsOver(t, nodes[2], old)
+		select {
+		case <-ready:
+		case <-time.After(time.Minute):
+			t.Fatal("the instance serves, but has not woken those that wait for that")
+		}
+	})
+}
