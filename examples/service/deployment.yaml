@@ -5,16 +5,18 @@
 # Roll it out and scale it as you would any other, but keep at least three copies. To see the state of the ring, run:
 #   kubectl exec deploy/counter -- /service chord-plugin status -data-dir /data
 #
-# The data lives only as long as the pods, which hand it on to their replacements. Deleting the Deployment or scaling it
-# to zero deletes the data, and deleting two of three pods by force costs the quorum. To survive those, use a StatefulSet
-# with a volume claim in place of the emptyDir.
+# The data lives only as long as the pods, which hand it on to their replacements. Deleting the Deployment or all its pods,
+# or scaling it to zero, deletes the data. Deleting two of three pods at once can cost the quorum. To survive those, use a
+# StatefulSet with a volume claim in place of the emptyDir.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: counter
 spec:
   replicas: 3
-  # An old copy stops only once a new one is ready.
+  # An old copy stops only once a new one has been ready for a while. A version that soon crashes then gets no further than
+  # one pod. Old pods that hang until they are killed die far enough apart for the ring to remove each before the next.
+  minReadySeconds: 30
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   selector:

@@ -32,6 +32,7 @@ func testDeployment(t *testing.T) {
 	old, next := strings.TrimSpace(run(t, agentBinary, "keygen")), strings.TrimSpace(run(t, agentBinary, "keygen"))
 	d.run("kubectl create secret generic counter --from-literal=secret=" + old)
 	d.run("kubectl apply -f ../../examples/service/deployment.yaml")
+	d.run(`kubectl patch deployment counter -p {"spec":{"minReadySeconds":0}}`) // Copies that close need no pause.
 	d.settle(3)
 
 	d.whileCounting(func() {
