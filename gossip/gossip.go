@@ -60,7 +60,7 @@ type Gossip struct {
 	// foreign holds the most recently seen node of each other ring, for up to maxForeignRings rings.
 	foreign map[ring.RingID]ForeignNode
 	// unanswered maps each seed to those of its addresses that UnansweredSeeds reports.
-	unanswered map[string][]string
+	unanswered map[string][]UnansweredSeed
 	// seedAddrs maps each seed to the address that it last resolved to.
 	seedAddrs   map[string]string
 	discovery   discovery
@@ -107,7 +107,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		rivals:     map[string]*rival{},
 		foreign:    map[ring.RingID]ForeignNode{},
 		seedAddrs:  map[string]string{},
-		unanswered: map[string][]string{},
+		unanswered: map[string][]UnansweredSeed{},
 		rejoinNow:  make(chan struct{}, 1),
 		discovery:  discovery{formerMember: c.FormerMember, calls: map[string]int{}, refusals: map[ring.RingID]Refusal{}},
 		busy:       c.Busy,

@@ -1,36 +1,44 @@
 package gossip
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 )
 
-// UnansweredSeeds returns the addresses of the seeds at which a node may run that this one does not know. The last attempt
-// to join them has failed, but not because nothing listens there: it has timed out, or the keys differ.
-func (g *Gossip) UnansweredSeeds() []string {
+// An UnansweredSeed is an address of a seed at which a node may run that this one does not know. The last attempt to join it
+// has failed, but not because nothing listens there.
+type UnansweredSeed struct {
+	Addr string
+	// KeysDiffer means that a node does run there, with another key.
+	KeysDiffer bool
+}
+
+// UnansweredSeeds returns all such addresses, in order.
+func (g *Gossip) UnansweredSeeds() []UnansweredSeed {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var addrs []string
+	var all []UnansweredSeed
 	for _, seed := range g.seeds {
 		failed, tried := g.unanswered[seed]
 		if !tried && seed != g.self.GossipAddr { // A round contacts only some of a long list.
-			failed = []string{seed}
+			failed = []UnansweredSeed{{Addr: seed}}
 		}
-		addrs = append(addrs, failed...)
+		all = append(all, failed...)
 	}
 	for _, e := range g.table.nodes {
 		if !e.State.gone() {
-			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == e.GossipAddr })
+			all = slices.DeleteFunc(all, func(s UnansweredSeed) bool { return s.Addr == e.GossipAddr })
 		}
 	}
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
+	slices.SortStableFunc(all, func(a, b UnansweredSeed) int { return strings.Compare(a.Addr, b.Addr) })
+	return slices.CompactFunc(all, func(a, b UnansweredSeed) bool { return a.Addr == b.Addr })
 }
 
 // joinSeedAddrs joins all addresses of a seed at once, and returns those that are unanswered.
-func (g *Gossip) joinSeedAddrs(addrs []string, record func(int, error)) (unanswered []string) {
+func (g *Gossip) joinSeedAddrs(addrs []string, record func(int, error)) (unanswered []UnansweredSeed) {
 	failures := make([]error, len(addrs))
 	var calls sync.WaitGroup
 	for i, addr := range addrs {
@@ -43,14 +51,14 @@ func (g *Gossip) joinSeedAddrs(addrs []string, record func(int, error)) (unanswe
 	calls.Wait()
 	for i, err := range failures {
 		if err != nil && !strings.Contains(err.Error(), syscall.ECONNREFUSED.Error()) { // memberlist keeps only the text
-			unanswered = append(unanswered, addrs[i])
+			unanswered = append(unanswered, UnansweredSeed{Addr: addrs[i], KeysDiffer: errors.Is(explain(err), errKeysDiffer)})
 		}
 	}
 	return unanswered
 }
 
 // recordUnanswered stores the result of joining a seed. If its name has not resolved, the previous result still stands.
-func (g *Gossip) recordUnanswered(seed string, addrs []string, resolved bool) {
+func (g *Gossip) recordUnanswered(seed string, addrs []UnansweredSeed, resolved bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if _, tried := g.unanswered[seed]; resolved || !tried {

@@ -13,6 +13,7 @@ import (
 // and it would then discard the old copies with all the data.
 //
 // Fewer unanswered seeds than a quorum do not count, so that a machine that is gone does not keep a service from starting.
+// A seed with another key is not gone, and may have the last copy of the data, so one of those is enough.
 func (b *Bootstrapper) checkSeedsAnswered() error {
 	if !b.opts.Unattended || len(b.opts.Seeds) == 0 {
 		return nil
@@ -22,7 +23,12 @@ func (b *Bootstrapper) checkSeedsAnswered() error {
 	default:
 		return errors.New("waiting for the first attempt to contact the seeds")
 	}
-	if addrs := b.core.Gossip.UnansweredSeeds(); len(addrs) >= ring.Majority(b.opts.Expect) {
+	var addrs []string
+	keysDiffer := false
+	for _, seed := range b.core.Gossip.UnansweredSeeds() {
+		addrs, keysDiffer = append(addrs, seed.Addr), keysDiffer || seed.KeysDiffer
+	}
+	if keysDiffer || len(addrs) >= ring.Majority(b.opts.Expect) {
 		return fmt.Errorf("cannot join the seeds at %s, which may belong to an existing ring, so this node will not bootstrap one. "+
 			"Check the network and the secret, or remove machines that are gone from the seeds", strings.Join(addrs, ", "))
 	}
