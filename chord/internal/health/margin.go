@@ -53,11 +53,14 @@ func (l liveness) intact(m ring.Member) bool {
 }
 
 // hasQuorum reports whether the working members include a quorum of every key's owners.
-func (l liveness) hasQuorum(conf *ring.Configuration) bool {
+func (l liveness) hasQuorum(conf *ring.Configuration) bool { return isCovered(conf, l.working) }
+
+// isCovered reports whether the present members include a quorum on each side that the ring needs.
+func isCovered(conf *ring.Configuration, present func(ring.Member) bool) bool {
 	if conf.Forced { // the old side is lost
-		return conf.New.Covers(l.working)
+		return conf.New.Covers(present)
 	}
-	return conf.Covers(l.working)
+	return conf.Covers(present)
 }
 
 // allUnavailable reports whether no key can have a quorum, whichever members own it.

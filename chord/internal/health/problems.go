@@ -83,12 +83,15 @@ func (mon *Monitor) fenceWarnings() []problem.Problem {
 func (mon *Monitor) quorumProblems(conf *ring.Configuration, live liveness) []problem.Problem {
 	down := namesWithout(conf.New.Members, live.alive)
 	switch {
-	case !conf.New.Covers(live.alive):
+	case !isCovered(conf, live.alive):
+		if !conf.Forced {
+			down = namesWithout(conf.All(), live.alive)
+		}
 		remedy := "Restart them or, if they are running, check the network. " +
 			"Only if they are permanently lost, see remove -force"
 		inMemory := mon.bootstrap.MemoryMembers(conf)
 		mayReturn := func(m ring.Member) bool { _, known := inMemory[m.ID]; return live.alive(m) || !known }
-		if !conf.New.Covers(mayReturn) {
+		if !isCovered(conf, mayReturn) {
 			remedy = remedyInMemory(conf, live, len(inMemory) == len(conf.All()))
 		}
 		if mon.core.Gossip.KeysDiffer() { // They may well be serving, and a forced removal would split the ring.
