@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 // admitWrite asks Config.AdmitWrite.
@@ -31,6 +32,15 @@ func withBoundNode[R any](ctx context.Context, i *Instance, f func(context.Conte
 		}
 		return f(ctx, n)
 	})
+}
+
+// withKeyNode is withBoundNode for a read of one key. An active server's lock is always admitted, because that server answers
+// from its cache until it sees that the lock is lost.
+func withKeyNode[R any](ctx context.Context, i *Instance, key string, f func(context.Context, *Node) (R, error)) (R, error) {
+	if ringkeys.IsHostLock(key) {
+		return withTermNode(ctx, i, f)
+	}
+	return withBoundNode(ctx, i, f)
 }
 
 // withWritingNode is withBoundNode for a host's request that changes the ring.

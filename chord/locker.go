@@ -17,15 +17,6 @@ type lockStore struct{ *Instance }
 
 var _ locking.Store = lockStore{}
 
-// Get and Watch skip Config.AdmitRead, so that a holder learns at once that its lock is lost.
-func (u lockStore) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
-	return withTermNode(ctx, u.Instance, func(ctx context.Context, n *Node) (*backend.Entry, error) { return n.Get(ctx, key, opts) })
-}
-
-func (u lockStore) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
-	return withTermNode(ctx, u.Instance, func(ctx context.Context, n *Node) (uint64, error) { return n.Watch(ctx, q) })
-}
-
 func (u lockStore) CreateSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {
 	return withWritingNode(ctx, u.Instance, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateSession(ctx, opts) })
 }

@@ -159,8 +159,7 @@ func (n *Node) followMarks(ctx context.Context) {
 func (n *Node) endTerms(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	// The Instance would refuse to read the locks.
-	_ = activehost.EndTerms(ctx, n.Instance.Node(), slices.Concat(n.hostPrefixes, []string{"", hostkeys.ConsulPrefix})...) // It is repeated.
+	_ = activehost.EndTerms(ctx, n.Instance, slices.Concat(n.hostPrefixes, []string{"", hostkeys.ConsulPrefix})...) // It is repeated.
 }
 
 // readReplacement adopts the ring's record of its marks.

@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // markRing leaves the mark of a takeover, and returns its path.
@@ -119,7 +120,7 @@ func TestRingThatRunsThroughATakeoverStops(t *testing.T) {
 	require.False(t, n.Health().Ready())
 	require.NoError(t, n.ReadInstant(ctx, func(ringadmin.Instance) error { return nil }), "the operator can save its keys")
 	require.Eventually(t, func() bool {
-		lock, err := n.Instance.Node().Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
+		lock, err := n.Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
 		return err == nil && lock.Session == ""
 	}, time.Minute, 10*time.Millisecond, "the active server keeps its lock")
 }
@@ -128,7 +129,9 @@ func TestRingThatRunsThroughATakeoverStops(t *testing.T) {
 func TestActiveServerLearnsOfATakeoverBeforeItsLockExpires(t *testing.T) {
 	target := t.TempDir()
 	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
-	lock, err := n.ForHost().Lock(t.Context(), backend.LockOptions{Key: hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: time.Hour}})
+	keeper := locking.New(n.ForHost(), nil) // The socket and a plugin's host have one of their own.
+	defer keeper.Close()
+	lock, err := keeper.Lock(t.Context(), backend.LockOptions{Key: hostkeys.ActiveLock, Own: backend.SessionOptions{TTL: time.Hour}})
 	require.NoError(t, err)
 	markRing(t, target, n.Health().RingID)
 	require.NoError(t, n.lookForMarks(t.Context(), 0))
