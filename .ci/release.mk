@@ -60,8 +60,8 @@ bench-test: ## Run each benchmark suite briefly
 regress: build bench-program last-release ## Fail if this checkout serves less or costs more than the last release, or than RELEASE (ARGS=-short)
 	bin/bench regress -bin $(BIN) -base bin/released/$(RELEASE) $(ARGS)
 
-rollout-test: need-iproute2 ## Count through 20 rollouts and 10 changes of size of examples/service, in network namespaces
-	$(call test,.) -count 1 -timeout 30m -v -run '^TestRollouts$$' ./integration -args -resizes=10
+rollout-test: need-iproute2 ## Count through 20 rollouts and 10 changes of size of examples/service, in network namespaces (ARGS=-interval=2m adds an hour of faults)
+	$(call test,.) -count 1 -timeout 2h -v -run '^TestRollouts$$' ./integration -args -resizes=10 $(ARGS)
 
 MINUTES = 10
 DELAY   = 0

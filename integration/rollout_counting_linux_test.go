@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"sync"
@@ -22,7 +21,7 @@ const (
 	countingClients = 4
 	// countingPause is a client's pause after each request.
 	countingPause = 20 * time.Millisecond
-	// longestCall bounds an increment, including its repetitions after errors.
+	// longestCall bounds an increment, including its repetitions after errors, unless it meets a copy that is cut off or frozen.
 	longestCall = 5 * time.Second
 )
 
@@ -71,12 +70,14 @@ func (c *counting) increment(ctx context.Context) {
 	c.mu.Lock()
 	began, step, before := time.Now(), c.step, c.highest
 	c.mu.Unlock()
-	for {
-		pods := c.d.serving()
-		p := pods[rand.N(len(pods))]
+	for timed := began; ; {
+		p := c.d.anyServing()
 		count, err := c.request(p, http.MethodPost)
+		if p.awayUntil.Load() > timed.UnixNano() {
+			timed = time.Now()
+		}
 		call := fmt.Sprintf("the call from %s to %s at %s, in %s", began.Format("15:04:05.000"), time.Now().Format("15:04:05.000"), p.name, step)
-		c.record(call, time.Since(began), before, count, err)
+		c.record(call, time.Since(timed), before, count, err)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

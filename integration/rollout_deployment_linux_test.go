@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -13,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -33,11 +36,13 @@ const (
 	hostsBytes = 4096
 )
 
-// podScript connects a new network namespace to the test's bridge, and runs the service in it.
+// podScript connects a new network namespace to the test's bridge, and runs the service in it. The namespace of a
+// copy that has crashed may outlast it.
 const podScript = `set -e
 hostname "$1"
 ip link set lo up
-ip link add eth0 type veth peer name "$1" netns $PPID
+nsenter -t $PPID -n ip link del "$1" 2>/dev/null || true
+ip link add eth0 address "$4" type veth peer name "$1" netns $PPID
 nsenter -t $PPID -n ip link set "$1" master pods up
 ip addr add "$2/16" dev eth0
 ip link set eth0 up
@@ -64,6 +69,14 @@ type pod struct {
 	addr netip.Addr
 	// running ends when the process has exited. The load balancer then drops its connections.
 	running context.Context
+	// awayUntil is when the copy was last cut off or frozen, in Unix nanoseconds. It is in the future while that lasts.
+	awayUntil atomic.Int64
+}
+
+func (p *pod) String() string { return p.name }
+
+func without(pods []*pod, gone ...*pod) []*pod {
+	return slices.DeleteFunc(slices.Clone(pods), func(p *pod) bool { return slices.Contains(gone, p) })
 }
 
 func newDeployment(t *testing.T, program string) *deployment {
@@ -117,34 +130,60 @@ func (d *deployment) serving() []*pod {
 	return slices.Clone(d.ready)
 }
 
+func (d *deployment) anyServing() *pod {
+	pods := d.serving()
+	return pods[rand.N(len(pods))]
+}
+
 // start starts copies all at once, and waits until they are ready.
 func (d *deployment) start(count int) {
 	var pods []*pod
 	for range count {
-		pods = append(pods, d.launch())
+		d.started++
+		d.lastAddr = d.lastAddr.Next()
+		pods = append(pods, d.launch(fmt.Sprintf("copy-%03d", d.started), d.lastAddr))
 	}
+	d.admit(pods...)
+}
+
+// admit adds copies to the load balancer once they are ready.
+func (d *deployment) admit(pods ...*pod) {
 	for _, p := range pods {
-		ctx, cancel := context.WithTimeout(p.running, readyTimeout)
-		err := process.WaitEvery(ctx, 50*time.Millisecond, p.name+" to be ready", func(ctx context.Context) error {
+		d.await(p, "to be ready", func(ctx context.Context) error {
 			_, err := d.call(ctx, p, http.MethodGet, "/ready")
 			return err
 		})
-		cancel()
-		require.NoError(d.t, err)
-		require.NoError(d.t, d.publish(func() { d.ready = append(d.ready, p) }))
+		require.NoError(d.t, d.publish(func() {
+			d.ready = append(without(d.ready, p), p)
+			slices.SortFunc(d.ready, func(a, b *pod) int { return a.addr.Compare(b.addr) })
+		}))
 	}
 }
 
-func (d *deployment) launch() *pod {
-	d.started++
-	d.lastAddr = d.lastAddr.Next()
-	p := &pod{name: fmt.Sprintf("copy-%03d", d.started), addr: d.lastAddr}
-	require.NoError(d.t, d.publish(func() { d.listed = append(d.listed, p) }))
+func (d *deployment) await(p *pod, what string, probe func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(p.running, readyTimeout)
+	defer cancel()
+	require.NoError(d.t, process.WaitEvery(ctx, 50*time.Millisecond, p.name+" "+what, probe))
+}
+
+// withdraw takes a copy out of the load balancer.
+func (d *deployment) withdraw(p *pod) error {
+	return d.publish(func() { d.ready = without(d.ready, p) })
+}
+
+func (d *deployment) volume(p *pod) string { return filepath.Join(d.volumes, p.name) }
+
+// launch starts a copy, on the volume of that name if there is one.
+func (d *deployment) launch(name string, addr netip.Addr) *pod {
+	p := &pod{name: name, addr: addr}
+	require.NoError(d.t, d.publish(func() {
+		d.listed = append(slices.DeleteFunc(d.listed, func(other *pod) bool { return other.name == name }), p)
+	}))
+	mac := append(net.HardwareAddr{2, 0}, addr.AsSlice()...) // A restart leaves the others' ARP caches valid.
 	var err error
 	p.Process, err = process.Start(process.Config{
-		Path: "unshare", Args: []string{"--net", "--uts", "sh", "-c", podScript, "pod", p.name, p.addr.String(), d.program},
-		Env: append(process.MinimalEnv(d.volumes),
-			"DATA_DIR="+filepath.Join(d.volumes, p.name), "RING_SEEDS="+deploymentName, "RING_SECRET="+d.secret),
+		Path: "unshare", Args: []string{"--net", "--uts", "sh", "-c", podScript, "pod", p.name, p.addr.String(), d.program, mac.String()},
+		Env:     append(process.MinimalEnv(d.volumes), "DATA_DIR="+d.volume(p), "RING_SEEDS="+deploymentName, "RING_SECRET="+d.secret),
 		LogFile: filepath.Join(d.logs, p.name+".log"),
 	})
 	require.NoError(d.t, err)
@@ -164,16 +203,20 @@ func (d *deployment) close(p *pod) error {
 	return d.remove(p, func() error { return p.Stop(stopGrace) })
 }
 
-// kill ends a copy and its plugin with SIGKILL.
-func (d *deployment) kill(p *pod) error {
-	return d.remove(p, func() error {
-		err := p.Freeze(false) // Otherwise it might restart the plugin.
-		plugins, listErr := process.Children(p.PID())
-		for _, plugin := range plugins {
-			err = errors.Join(err, syscall.Kill(plugin, syscall.SIGKILL))
-		}
-		return errors.Join(err, listErr, p.Kill())
-	})
+// kill ends a copy without a chance to close.
+func (d *deployment) kill(p *pod) error { return d.remove(p, p.crash) }
+
+// crash ends a copy and its plugin with SIGKILL.
+func (p *pod) crash() error {
+	return errors.Join(p.Freeze(false), p.signalPlugin(syscall.SIGKILL), p.Kill()) // Unless it is frozen, it restarts the plugin.
+}
+
+func (p *pod) signalPlugin(signal syscall.Signal) error {
+	plugins, err := process.Children(p.PID())
+	for _, plugin := range plugins {
+		err = errors.Join(err, syscall.Kill(plugin, signal))
+	}
+	return err
 }
 
 // remove takes a copy out of the load balancer, ends it without waiting for its calls, and discards its volume.
@@ -181,12 +224,11 @@ func (d *deployment) remove(p *pod, end func() error) error {
 	if p.Ended() {
 		return fmt.Errorf("%s has exited by itself: %v", p.name, p.Err())
 	}
-	isPod := func(other *pod) bool { return other == p }
 	err := errors.Join(
-		d.publish(func() { d.ready = slices.DeleteFunc(d.ready, isPod) }),
+		d.withdraw(p),
 		end(),
-		d.publish(func() { d.listed = slices.DeleteFunc(d.listed, isPod) }),
-		os.RemoveAll(filepath.Join(d.volumes, p.name)),
+		d.publish(func() { d.listed = without(d.listed, p) }),
+		os.RemoveAll(d.volume(p)),
 	)
 	if err != nil {
 		return fmt.Errorf("stop %s: %w", p.name, err)

@@ -15,7 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var resizes = flag.Int("resizes", 1, "how often TestRollouts changes the number of copies, each time after two rollouts")
+var (
+	resizes  = flag.Int("resizes", 1, "how often TestRollouts changes the number of copies, each time after two rollouts")
+	interval = flag.Duration("interval", 0, "the time from one step of TestRollouts to the next, which it fills with kills and partitions")
+)
 
 // serviceEnv names the example's binary to the run of TestRollouts that is inside the namespaces.
 const serviceEnv = "INTEGRATION_SERVICE"
@@ -38,8 +41,9 @@ var (
 )
 
 // TestRollouts runs examples/service as an orchestrator would: one binary, with one DNS name and one secret. Every copy has
-// a new name, address and volume, and the orchestrator knows only its readiness route. Clients count all the while. No
-// increment may be lost or repeated, and no call may wait longer than five seconds. The logs stay in bin/rollouts.
+// a new name, address and volume, and the orchestrator knows only its readiness route. Clients count, and write and delete
+// keys, all the while. No write may be lost or repeated, and no increment may wait longer than five seconds. With -interval,
+// the copies' memory, disks and records must also level off. The logs stay in bin/rollouts.
 func TestRollouts(t *testing.T) {
 	program := os.Getenv(serviceEnv)
 	if program == "" {
@@ -50,6 +54,7 @@ func TestRollouts(t *testing.T) {
 	d.start(4)
 	clients := startCounting(d)
 	defer clients.stop()
+	keys := startKeyLoad(d)
 	step := func(name string, do func()) {
 		began := time.Now()
 		clients.enter(name)
@@ -57,15 +62,29 @@ func TestRollouts(t *testing.T) {
 		t.Logf("%s %s: %v", began.Format(time.TimeOnly), name, time.Since(began).Round(100*time.Millisecond))
 		clients.awaitProgress(t)
 	}
+	faults := newFaults(d, step)
+	var footprints []footprint
+	deploy := func(name string, do func()) {
+		next := time.Now().Add(*interval)
+		step(name, do)
+		if *interval > 0 {
+			faults.injectUntil(next)
+			footprints = append(footprints, d.measure())
+		}
+	}
 	for round := range *resizes {
 		for rollout := 2 * round; rollout < 2*round+2; rollout++ {
 			policy := rolloutPolicies[rollout%len(rolloutPolicies)]
-			step(fmt.Sprintf("rollout %d of %d copies (%s)", rollout+1, len(d.serving()), policy.name), func() { d.rollOut(policy) })
+			deploy(fmt.Sprintf("rollout %d of %d copies (%s)", rollout+1, len(d.serving()), policy.name), func() { d.rollOut(policy) })
 		}
 		size := deploymentSizes[round%len(deploymentSizes)]
-		step(fmt.Sprintf("from %d copies to %d", len(d.serving()), size), func() { d.resize(size) })
+		deploy(fmt.Sprintf("from %d copies to %d", len(d.serving()), size), func() { d.resize(size) })
 	}
 	clients.check(t)
+	checkKeyLoad(t, keys)
+	if *interval > 0 {
+		requireLevel(t, footprints)
+	}
 }
 
 // runInNamespaces runs the test again, on a network of its own that has no route to any other.
@@ -73,7 +92,7 @@ func runInNamespaces(t *testing.T, program string) {
 	self, err := filepath.Abs(os.Args[0])
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "--mount",
-		self, "-test.v", "-test.run=^TestRollouts$", fmt.Sprint("-resizes=", *resizes))
+		self, "-test.v", "-test.run=^TestRollouts$", fmt.Sprint("-resizes=", *resizes), fmt.Sprint("-interval=", *interval))
 	cmd.Env = append(os.Environ(), serviceEnv+"="+program, "INTEGRATION_BINARY="+binary, "PATH="+os.Getenv("PATH")+":/usr/sbin")
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
