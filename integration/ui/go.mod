@@ -6,8 +6,8 @@ replace github.com/chord-plugin/chord-plugin => ../..
 
 require (
 	github.com/chord-plugin/chord-plugin v0.4.0
-	github.com/chromedp/cdproto v0.162.7
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/stretchr/testify v1.12.1
 )
 
