@@ -5,9 +5,9 @@
 # Roll it out and scale it as you would any other, but keep at least three copies. To see the state of the ring, run:
 #   kubectl exec deploy/counter -- /service chord-plugin status -data-dir /data
 #
-# The data lives only as long as the pods, which hand it on to their replacements. Deleting the Deployment or all its pods,
-# or scaling it to zero, deletes the data. Deleting two of three pods at once can cost the quorum. To survive those, use a
-# StatefulSet with a volume claim in place of the emptyDir.
+# The data lives only as long as the pods, which hand it on to their replacements. Deleting the Deployment or scaling it
+# to zero deletes the data, and deleting two of three pods by force costs the quorum. To survive those, use a StatefulSet
+# with a volume claim in place of the emptyDir.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -25,8 +25,8 @@ spec:
     metadata:
       labels: {app: counter}
     spec:
-      # A copy that stops first hands its keys over. Allow more time for more data.
-      terminationGracePeriodSeconds: 60
+      # This covers preStop, and the handover of the copy's keys. Allow more time for more data.
+      terminationGracePeriodSeconds: 90
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -61,10 +61,11 @@ spec:
             httpGet: {path: /ready, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
-          # The Service sends new connections to a pod for a moment after its deletion.
+          # A deleted pod stays a member while its replacement starts, so the data survives the deletion of all pods at once.
+          # Allow more time if your pods take longer to start.
           lifecycle:
             preStop:
-              sleep: {seconds: 5}
+              sleep: {seconds: 30}
           resources:
             requests: {cpu: 250m, memory: 256Mi}
           securityContext:

@@ -24,7 +24,7 @@ import (
 // deployment is the Deployment of examples/service, in a namespace of its own.
 type deployment struct{ *release }
 
-// testDeployment rolls, scales, evicts and kills the example's copies, whose names, addresses and volumes never return.
+// testDeployment rolls, scales, evicts, deletes and kills the example's copies, whose names, addresses and volumes never return.
 // The rollouts rotate the secret.
 func testDeployment(t *testing.T) {
 	d := deployment{newRelease(t, "deployment")}
@@ -54,9 +54,10 @@ func testDeployment(t *testing.T) {
 		d.settle(3)
 	})
 
-	// A call to a pod that is killed fails, so nobody counts meanwhile.
+	// A call fails if its pod is killed or none is ready, so nobody counts meanwhile.
 	before, err := d.count("GET")
 	require.NoError(t, err)
+	d.run("kubectl delete pods -l app=counter")
 	victim := d.settle(3)[0]
 	d.keepDown(victim)
 	d.run("kubectl delete pod " + victim)
