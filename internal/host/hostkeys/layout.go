@@ -44,7 +44,8 @@ var (
 	authTable  = regexp.MustCompile(`^core/(?:local-)?auth(?:/|$)`)
 	auditTable = regexp.MustCompile(`^core/(?:local-)?audit(?:/|$)`)
 
-	identityKey  = regexp.MustCompile(`^` + Identities + `(?:group/|local-aliases/)?buckets/\d+$`)
+	// identityPath matches a bucket of identities, or its folder.
+	identityPath = regexp.MustCompile(`^` + Identities + `(?:group/|local-aliases/)?buckets/\d*$`)
 	versionedKey = regexp.MustCompile(`^` + uuidPattern + `/(?:metadata|versions|policy)/`)
 	// secretVersion matches the key of one version of such a secret.
 	secretVersion = regexp.MustCompile(`^` + uuidPattern + `/versions/`)
@@ -81,7 +82,9 @@ func InAuthTable(key string) bool { return authTable.MatchString(key) }
 func InAuditTable(key string) bool { return auditTable.MatchString(key) }
 
 // HasIdentities reports whether a key of an engine holds entities or groups.
-func HasIdentities(key string) bool { return identityKey.MatchString(key) }
+func HasIdentities(key string) bool {
+	return identityPath.MatchString(key) && !strings.HasSuffix(key, "/")
+}
 
 // InIdentities reports whether a key or folder of a cluster may belong to the entities and groups of a namespace.
 func InIdentities(key string) bool {
@@ -90,7 +93,7 @@ func InIdentities(key string) bool {
 	}
 	_, key = SplitNamespace(key)
 	mount, rest := SplitMount(key)
-	return mount != "" && strings.HasPrefix(rest, Identities)
+	return mount != "" && identityPath.MatchString(rest) // A mount of kv version 1 can have a folder named packer too.
 }
 
 // LocalAliasesOf returns the folder of a cluster's key, if that holds the aliases of a namespace's local auth methods.

@@ -282,6 +282,19 @@ func TestClientsCannotMakeAStandbyReload(t *testing.T) {
 	})
 }
 
+// A mount of kv version 1 stores each secret under its own name.
+func TestSecretsInAFolderNamedPackerCauseNoReload(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		require.Equal(t, "missing", standby.read(identityBucket))
+		_, err := standby.List(t.Context(), mount+"packer/")
+		require.NoError(t, err)
+		require.True(t, standby.findsActive())
+		require.NoError(t, active.Put(t.Context(), mount+"packer/aws", []byte("secret")))
+		sleep(t.Context(), time.Minute)
+		require.True(t, standby.findsActive())
+	})
+}
+
 // A load reads 64 buckets at once, and has no deadline. The next load would be as slow.
 func TestSlowLoadCausesNoReload(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
