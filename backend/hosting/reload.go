@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -17,7 +18,8 @@ import (
 // anew when there is one again. So Lock.Value reports the lock as free once.
 //
 // A standby that reconnects to a dead machine does not ask for the lock for 20 s. A failure may be the first sign of such a
-// death, so the reload waits until a later read has succeeded, or the holder has outlived its session's TTL.
+// death, so the reload waits until a later read has succeeded, or the holder has outlived its session's TTL. That TTL counts from
+// the first failure, because further ones must not postpone the reload without end.
 
 const (
 	// slowIdentityRead may have cost the standby its deadline, which covers more than one read.
@@ -38,8 +40,9 @@ type reloads struct {
 	// A load has no deadline, and another one would be no faster.
 	loading bool
 	due     bool
-	// failedAt is when the first failure since the last successful read was noted, or zero.
-	failedAt time.Time
+	// failedAt is when the first failure since the last successful read was noted, or zero. firstFailedAt is the same
+	// since the last reload.
+	failedAt, firstFailedAt time.Time
 	// holder is the value of the lock that the standby has last been told, and last is the time of the last reload.
 	holder string
 	last   time.Time
@@ -133,7 +136,13 @@ func (r *reloads) fail() {
 	r.due = r.serving
 	if r.due && r.failedAt.IsZero() {
 		r.failedAt = time.Now()
+		r.firstFailedAt = cmp.Or(r.firstFailedAt, r.failedAt)
 	}
+}
+
+// noteReload records that the standby is about to load everything anew. The caller holds r.mu.
+func (r *reloads) noteReload() {
+	r.due, r.serving, r.failedAt, r.firstFailedAt = false, false, time.Time{}, time.Time{}
 }
 
 // mustReload takes the answer to the standby's question for the lock's holder, and reports whether to say that there is none.
@@ -147,15 +156,16 @@ func (s *Store) mustReload(held bool, holder string, err error) bool {
 	r.loading = false
 	if err == nil {
 		if !held || r.holder != "" && holder != r.holder { // The standby reloads by itself.
-			r.due, r.serving, r.failedAt = false, false, time.Time{}
+			r.noteReload()
 		}
 		r.holder = holder
 	}
-	mayBeDead := time.Since(r.failedAt) < s.stanza.sessionTTL+expiryMargin
+	mayBeDead := !r.failedAt.IsZero() && time.Since(r.firstFailedAt) < s.stanza.sessionTTL+expiryMargin
 	if !r.due || mayBeDead && holds(postponeReload) || time.Since(r.last) < minReloadInterval {
 		return false
 	}
-	r.due, r.serving, r.failedAt, r.last = false, false, time.Time{}, time.Now()
+	r.noteReload()
+	r.last = time.Now()
 	s.log.Info("the standby server may have missed a change, so it is made to reload its state")
 	return true
 }

@@ -327,6 +327,20 @@ func TestStandbyDoesNotReloadWhileTheActiveServerMayBeDead(t *testing.T) {
 	})
 }
 
+func TestStandbyReloadsAlthoughItsReadsKeepFailing(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		require.Equal(t, "missing", standby.read(identityBucket))
+		for began := time.Now(); standby.findsActive(); {
+			require.Less(t, time.Since(began), 2*backend.MinTTL, "the standby keeps what it could not read")
+			active.agent.relay.fault.Store(nil)
+			require.Equal(t, "missing", standby.read("secret"))
+			active.agent.relay.fallSilent()
+			_, _, err := standby.Get(t.Context(), identityBucket)
+			require.Error(t, err)
+		}
+	})
+}
+
 func TestStandbyReloadsAfterAChangeThatItHasNotRead(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		change := func(key, value string) { require.NoError(t, active.Put(t.Context(), key, []byte(value))) }
