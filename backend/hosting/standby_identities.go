@@ -24,7 +24,7 @@ type servedIdentities struct {
 	// loaded has the folders that the standby has listed. It knows nothing of others, such as those of a sealed namespace.
 	loaded map[string]bool
 	served map[string]servedValue
-	// changed holds when the mirror has last seen a key change. watched is set while a goroutine works through it.
+	// changed holds when the mirror has seen a change that is yet to be checked. watched is set while a goroutine works through it.
 	changed map[string]time.Time
 	watched bool
 }
@@ -76,7 +76,11 @@ func (s *Store) noteChanged(key string) {
 	if !i.isLoaded(key) {
 		return
 	}
-	i.changed[key] = time.Now()
+	// A bucket that keeps changing must be checked too. The standby can read a change a little before the mirror has it.
+	earlier, isPending := i.changed[key]
+	if !isPending || earlier.Sub(i.served[key].at) < identityPatience {
+		i.changed[key] = time.Now()
+	}
 	if !i.watched {
 		i.watched = true
 		s.spawn(s.watchIdentities)

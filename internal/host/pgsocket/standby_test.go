@@ -341,6 +341,26 @@ func TestStandbyReloadsAlthoughItsReadsKeepFailing(t *testing.T) {
 	})
 }
 
+// Logins can change the bucket of a group all the time.
+func TestStandbyReloadsAlthoughAnUnreadBucketKeepsChanging(t *testing.T) {
+	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
+		_, err := standby.List(t.Context(), mount+"packer/buckets/")
+		require.NoError(t, err)
+		change := func() {
+			require.NoError(t, active.Put(t.Context(), identityBucket, []byte(time.Now().String())))
+			sleep(t.Context(), 700*time.Millisecond)
+		}
+		for range 30 {
+			change()
+			standby.read(identityBucket)
+			require.True(t, standby.findsActive(), "it has read each change")
+		}
+		for began := time.Now(); standby.findsActive(); change() {
+			require.Less(t, time.Since(began), 15*time.Second, "the standby keeps the old rights")
+		}
+	})
+}
+
 func TestStandbyReloadsAfterAChangeThatItHasNotRead(t *testing.T) {
 	withStandby(t, func(t *testing.T, _ *scriptedRing, active, standby *server) {
 		change := func(key, value string) { require.NoError(t, active.Put(t.Context(), key, []byte(value))) }
