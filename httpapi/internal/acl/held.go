@@ -64,7 +64,9 @@ func (res *Resolver) DropRevoked(ctx context.Context, records map[string][]byte,
 		hasManager, now := false, time.Now()
 		for hash, t := range ring.tokens.all() {
 			theirs := from.tokens.get(hash)
-			isRevoked := from.isDeleted(tokenRecord+hash) || theirs != nil && ring.mayManage(t) && !from.mayManage(theirs)
+			// A ring leaves no marker for a token that it has created itself.
+			isDeleted := from.isDeleted(tokenRecord+hash) || t.Inherited && from.enabled && theirs == nil
+			isRevoked := isDeleted || theirs != nil && ring.mayManage(t) && !from.mayManage(theirs)
 			isSpared := hash == anonymousHash || hash == callerHash(caller) || res.initial != "" && hash == hashOf(res.initial)
 			if isRevoked && !isSpared {
 				ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + hash})

@@ -111,6 +111,17 @@ func TestDropRevoked(t *testing.T) {
 		prod.expect("unknown", prod.secret, "app/k")
 		prod.expect("allowed", prod.root, "k")
 	})
+	runScenario(t, "after a failover that was called off, the first ring deletes its tokens without a marker", func(prod *scenario) {
+		west := prod.region()
+		west.takeOver(prod, west.root)
+		follow(west, prod, "")
+		west.expect("allowed", prod.secret, "app/k")
+		prod.deleteSecret(prod.secret)
+		follow(west, prod, "")
+		west.expect("unknown", prod.secret, "app/k")
+		west.expect("allowed", prod.root, "k")
+		west.expect("allowed", west.root, "k")
+	})
 	runScenario(t, "a token that may no longer manage the other ring cannot promote this one", func(prod *scenario) {
 		admin, secret, err := prod.manager.PutToken(prod.Context(), Token{Policies: []string{ManagementPolicy}}, "", true)
 		require.NoError(prod, err)
