@@ -283,12 +283,16 @@ func (n *Node) followHosts() {
 // lacksOwnCluster reports whether the node has a socket, and cannot tell yet whether a server should be using it.
 func (n *Node) lacksOwnCluster() bool { return len(n.hostPrefixes) > 0 && !n.hostsKnown.Load() }
 
+// lacksActiveServer reports whether the last lookup has found a cluster without an active server.
+func (n *Node) lacksActiveServer() bool {
+	clusters := n.hostClusters.Load()
+	return clusters != nil && slices.ContainsFunc(*clusters, func(c ringadmin.HostCluster) bool { return !c.Active })
+}
+
 // confirmHosts repeats the last lookup if that has failed, or found no active server, or a migration. An operator who has
 // just unsealed a server would otherwise be told that none is active.
 func (n *Node) confirmHosts(ctx context.Context) {
-	clusters := n.hostClusters.Load()
-	vacant := clusters != nil && slices.ContainsFunc(*clusters, func(c ringadmin.HostCluster) bool { return !c.Active })
-	if vacant || n.lacksOwnCluster() || n.problems.Has(migrationSource) {
+	if n.lacksActiveServer() || n.lacksOwnCluster() || n.problems.Has(migrationSource) {
 		_ = n.lookUpHosts(ctx, confirmTimeout) // The last result stays.
 	}
 }

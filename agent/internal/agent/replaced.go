@@ -24,6 +24,8 @@ import (
 const (
 	// lookInterval is how often a node looks for marks in its target.
 	lookInterval = time.Minute
+	// vacantLookInterval replaces it while a cluster has no active server, as during a planned switch to another ring.
+	vacantLookInterval = 5 * time.Second
 	// lookRetry is the pause after a look has failed.
 	lookRetry = 10 * time.Second
 	// maxLookWait is how long a caller waits for a look. An unreachable target must not stop a healthy ring.
@@ -137,6 +139,9 @@ func (n *Node) followMarks(ctx context.Context) {
 	var failed time.Time
 	for lookedAt := r.index.Load(); ; {
 		maxAge := lookInterval
+		if n.lacksActiveServer() {
+			maxAge = vacantLookInterval
+		}
 		if index := r.index.Load(); index != lookedAt { // The operator may have forgotten a mark in this node's target.
 			maxAge, lookedAt = 0, index
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/ringadmin"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
@@ -140,6 +141,21 @@ func TestActiveServerLearnsOfATakeoverBeforeItsLockExpires(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("the server still believes that it holds the lock")
 	}
+}
+
+// In a planned switch, the servers stop before the mark appears. One that started again would become active.
+func TestRingWithoutAnActiveServerFindsItsMarkSooner(t *testing.T) {
+	target := t.TempDir()
+	n := openEmbedded(t, map[string]string{"snapshot_dir": target})
+	_, err := n.Put(t.Context(), hostkeys.Keyring, []byte("keyring"), backend.PutOptions{})
+	require.NoError(t, err)
+	_, err = activehost.Clusters(t.Context(), n, "") // A sidecar does that.
+	require.NoError(t, err)
+	require.NoError(t, n.lookUpHosts(t.Context(), time.Minute))
+	require.NoError(t, n.lookForMarks(t.Context(), 0))
+
+	markRing(t, target, n.Health().RingID)
+	require.Eventually(t, func() bool { return n.replacement.refusal() != nil }, lookInterval/2, 10*time.Millisecond)
 }
 
 func TestForgetCoversAMarkThatTheRingHasNotFound(t *testing.T) {
