@@ -73,8 +73,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running but not serving requests"
       - alert: ChordNotReady
-        # A member is not ready while it joins. ChordChangeStands covers that.
-        expr: chord_ready == 0 and chord_serving == 1 and chord_ring_changing == 0
+        # A member is not ready while it joins. ChordChangeStands covers that, and ChordProblem a replaced ring.
+        expr: >
+          chord_ready == 0 and chord_serving == 1 and chord_ring_changing == 0
+          unless on (job, instance) chord_problems_by_kind{kind="ring_replaced"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

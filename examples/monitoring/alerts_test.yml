@@ -296,3 +296,19 @@ tests:
           - {labels: '{alertname="ChordRingDown",job="store",namespace="x"}', value: 1}
           - {labels: '{alertname="ChordNodeDown",job="chord-prod"}', value: 1}
           - {labels: '{alertname="ChordNodeDown",job="store",namespace="y"}', value: 1}
+  - name: a replaced ring is not ready, although it has its copies and a quorum
+    interval: 1m
+    input_series:
+      - {series: 'chord_ready{job="old",instance="a"}', values: "0x20"}
+      - {series: 'chord_serving{job="old",instance="a"}', values: "1x20"}
+      - {series: 'chord_ring_changing{job="old",instance="a"}', values: "0x20"}
+      - {series: 'chord_problems_by_kind{job="old",instance="a",kind="ring_replaced",severity="problem"}', values: "1x20"}
+      - {series: 'chord_ready{job="new",instance="b"}', values: "0x20"}
+      - {series: 'chord_serving{job="new",instance="b"}', values: "1x20"}
+      - {series: 'chord_ring_changing{job="new",instance="b"}', values: "0x20"}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ChordProblem",job="old"}', value: 1}
+          - {labels: '{alertname="ChordNotReady",job="new"}', value: 1}
