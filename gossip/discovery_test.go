@@ -159,7 +159,25 @@ func TestSeedNameForSeveralNodes(t *testing.T) {
 	own := hostPort{net.ParseIP("127.0.0.1"), 7946}
 	for second, seedless := range map[string]bool{"127.0.0.2": false, "::1": true} {
 		g := &Gossip{ctx: t.Context(), advertise: own, self: Node{GossipAddr: own.String()}, seeds: []string{"ring.test:7946"}, seedAddrs: map[string]string{}}
+		g.seedNodes = map[string][]string{}
 		g.resolveSeeds(func(context.Context, string) ([]net.IP, error) { return []net.IP{own.ip, net.ParseIP(second)}, nil })
 		require.Equal(t, seedless, g.seedless(), second)
+	}
+}
+
+// The other addresses of a seed's name may belong to the founders of another ring, or to its members that are down.
+func TestEveryAddressOfASeedMustAwaitARing(t *testing.T) {
+	own := hostPort{net.ParseIP("127.0.0.1"), 7946}
+	for last, awaits := range map[string]bool{"127.0.0.3": true, "::1": true, "127.0.0.4": false, "127.0.0.5": false} {
+		g := &Gossip{ctx: t.Context(), advertise: own, self: Node{GossipAddr: own.String()}, seeds: []string{"ring.test:7946"}, seedAddrs: map[string]string{}}
+		g.seedNodes = map[string][]string{}
+		g.table = &table{nodes: map[ring.ID]*entry{}}
+		for addr, expect := range map[string]int{"127.0.0.2:7946": 0, "127.0.0.3:7946": 0, "127.0.0.4:7946": 3} {
+			g.table.nodes[testID(addr)] = &entry{Node: Node{GossipAddr: addr, State: Alive, Expect: expect}}
+		}
+		g.resolveSeeds(func(context.Context, string) ([]net.IP, error) {
+			return []net.IP{own.ip, net.ParseIP("127.0.0.2"), net.ParseIP(last)}, nil
+		})
+		require.Equal(t, awaits, g.seedsAwaitRing(), last)
 	}
 }

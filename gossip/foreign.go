@@ -81,25 +81,31 @@ func (g *Gossip) resolveSeeds(lookup lookupFunc) {
 	g.mu.Lock()
 	own := g.advertise.ip
 	g.mu.Unlock()
-	preferOthers := func(_ context.Context, host string) ([]net.IP, error) {
-		ips, err := lookup(g.ctx, host) // Close must not wait for DNS.
-		other := slices.IndexFunc(ips, func(ip net.IP) bool { return !ip.Equal(own) && (ip.To4() == nil) == (own.To4() == nil) })
-		if other >= 0 && slices.ContainsFunc(ips, own.Equal) {
-			ips = ips[other : other+1]
-		}
-		return ips, err
-	}
 	var lookups sync.WaitGroup // A hung name server would otherwise delay the round by one timeout per seed.
 	defer lookups.Wait()
 	for _, seed := range g.seeds {
 		lookups.Go(func() {
+			var nodes []net.IP
+			preferOthers := func(_ context.Context, host string) ([]net.IP, error) {
+				ips, err := lookup(g.ctx, host) // Close must not wait for DNS.
+				nodes = slices.DeleteFunc(slices.Clone(ips), func(ip net.IP) bool { return (ip.To4() == nil) != (own.To4() == nil) })
+				other := slices.IndexFunc(nodes, func(ip net.IP) bool { return !ip.Equal(own) })
+				if other >= 0 && slices.ContainsFunc(ips, own.Equal) {
+					ips = nodes[other : other+1]
+				}
+				return ips, err
+			}
 			addr, err := resolveWith(preferOthers, "seed", seed)
 			g.mu.Lock()
 			defer g.mu.Unlock()
-			if err == nil {
-				g.seedAddrs[seed] = addr.String()
-			} else {
+			delete(g.seedNodes, seed)
+			if err != nil {
 				delete(g.seedAddrs, seed)
+				return
+			}
+			g.seedAddrs[seed] = addr.String()
+			for _, ip := range nodes {
+				g.seedNodes[seed] = append(g.seedNodes[seed], hostPort{ip, addr.port}.String())
 			}
 		})
 	}

@@ -62,7 +62,9 @@ type Gossip struct {
 	// unanswered maps each seed to those of its addresses that UnansweredSeeds reports.
 	unanswered map[string][]UnansweredSeed
 	// seedAddrs maps each seed to the address that it last resolved to.
-	seedAddrs   map[string]string
+	seedAddrs map[string]string
+	// seedNodes maps each seed that is a host name to all of its addresses that have this node's IP version.
+	seedNodes   map[string][]string
 	discovery   discovery
 	conflict    *ConflictError
 	guessed     bool // advertise does not come from DNS yet; see firstAddress
@@ -107,6 +109,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		rivals:     map[string]*rival{},
 		foreign:    map[ring.RingID]ForeignNode{},
 		seedAddrs:  map[string]string{},
+		seedNodes:  map[string][]string{},
 		unanswered: map[string][]UnansweredSeed{},
 		rejoinNow:  make(chan struct{}, 1),
 		discovery:  discovery{formerMember: c.FormerMember, calls: map[string]int{}, refusals: map[ring.RingID]Refusal{}},
