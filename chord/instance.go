@@ -227,6 +227,12 @@ func (i *Instance) replace(next *Node) bool {
 	if i.closing {
 		return false
 	}
+	// The settings may have changed while next was opening.
+	next.SetRates(i.cfg.SyncRate, i.cfg.RepairRate)
+	next.SetIntendedMembers(i.cfg.IntendedMembers)
+	if i.http != next.cfg.HTTPAddr {
+		_ = next.SetHTTPAddr(i.http) // SetHTTPAddr has returned any error to its caller.
+	}
 	i.node = next
 	close(i.next)
 	i.next = make(chan struct{})

@@ -232,3 +232,18 @@ func TestInstanceIsReadyAlthoughItsFirstNodeNeverWas(t *testing.T) {
 		}
 	})
 }
+
+// A reload may arrive after the successor of a node has read its settings, while it is still opening its store.
+func TestSettingsReachASuccessorThatIsOpening(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		cfg := Config{Name: "a", Memory: true, Expect: 3}
+		applyTestDefaults(t, &cfg)
+		old := openNode(t, cfg)
+		i := &Instance{cfg: old.cfg, node: old, next: make(chan struct{})}
+		cfg.Name = "b"
+		next := openNode(t, cfg)
+		require.NoError(t, i.SetHTTPAddr("127.0.0.1:8500"))
+		require.True(t, i.replace(next))
+		require.Equal(t, "127.0.0.1:8500", next.core.Gossip.Self().HTTPAddr)
+	})
+}
