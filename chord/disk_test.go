@@ -305,14 +305,25 @@ func TestCompactFreesFullDisk(t *testing.T) {
 	report, err := n.Compact(within(t, testTimeout))
 	require.NoError(t, err)
 	require.True(t, report.Full, "the disk should stay full until keys are deleted")
-	full := report.BytesAfter
+	// The report counts the reserve, of which a full disk has released a varying part.
+	withoutReserve := func(bytes uint64) uint64 {
+		pieces, err := disks[0].List("data/reserve")
+		require.NoError(t, err)
+		for _, name := range pieces {
+			info, err := disks[0].Stat("data/reserve/" + name)
+			require.NoError(t, err)
+			bytes -= uint64(info.Size())
+		}
+		return bytes
+	}
+	full := withoutReserve(report.BytesAfter)
 	for _, key := range keys {
 		require.NoError(t, n.Delete(within(t, testTimeout), key, backend.DeleteOptions{}))
 	}
 	report, err = n.Compact(within(t, testTimeout))
 	require.NoError(t, err)
 	require.False(t, report.Full)
-	require.Less(t, report.BytesAfter, full-uint64(len(keys)*bulkValueBytes*9/10))
+	require.Less(t, withoutReserve(report.BytesAfter), full-uint64(len(keys)*bulkValueBytes*9/10))
 	_, err = putBulk(t, n, 0)
 	require.NoError(t, err)
 }
