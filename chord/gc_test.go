@@ -67,6 +67,35 @@ func testTombstonesAreCollected(t *testing.T) {
 	require.Equal(t, "again", get(t, nodes[3], keys[0]))
 }
 
+// No member of a service that is deployed every two minutes sees a tombstone for long, least of all with every owner up.
+func TestTombstonesAgeWhileAnOwnerIsDown(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		var nodes []*Node
+		for i := range 3 {
+			cfg := Config{Name: fmt.Sprint("m", i), DataDir: t.TempDir(), Expect: 3, ReapAfter: -1}
+			if i > 0 {
+				cfg.Seeds = []string{nodes[0].GossipAddr()}
+			}
+			nodes = append(nodes, openNode(t, cfg))
+		}
+		for _, n := range nodes {
+			waitReady(t, n)
+		}
+		keys := numberedKeys("gone/", 30)
+		fill(t, nodes, keys)
+		for _, key := range keys {
+			require.NoError(t, nodes[0].Delete(within(t, testTimeout), key, backend.DeleteOptions{}))
+		}
+		for range 8 { // The member is never up for a tombstone's age, nor down for less than the time between two passes.
+			require.NoError(t, nodes[2].Close())
+			require.NoError(t, core.Sleep(t.Context(), time.Minute))
+			nodes[2] = openNode(t, nodes[2].cfg)
+			require.NoError(t, core.Sleep(t.Context(), time.Minute))
+		}
+		require.Zero(t, ringtest.CountCells(t, nodes[0].core, "gone/"))
+	})
+}
+
 // TestOrphanedIntentsAreResolved checks that an intent that arrives after its transaction was finished and
 // collected is eventually removed, even if the key is never read.
 func TestOrphanedIntentsAreResolved(t *testing.T) {

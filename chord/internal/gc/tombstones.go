@@ -31,7 +31,7 @@ const (
 	// (see txn.Config.Memory). It also avoids invalidating the ballots that proposers have reserved.
 	DefaultTombstoneAge = 90 * time.Second
 	// passInterval is the mean time between two passes. busyPassInterval applies after a
-	// pass that collected tombstones.
+	// pass that collected tombstones, and during a ring change.
 	passInterval     = 30 * time.Second
 	busyPassInterval = time.Second
 	// passPageSize is how many cells a pass scans at a time.
@@ -162,12 +162,13 @@ func (c *Collector) onTombstones(ctx context.Context, req *TombstonesRequest) (*
 // run collects tombstones until the node stops.
 func (f *tombstoneGC) run() {
 	for {
+		postponed := !mayCollect(f.collector.core.State()) // A member that lives for two minutes cannot afford to miss a pass.
 		found, err := f.pass(f.collector.core.Context())
 		if err != nil && f.collector.core.Context().Err() == nil {
 			f.collector.core.Log.Debug("tombstone collection is blocked", "error", err)
 		}
 		delay := passInterval/2 + rand.N(passInterval)
-		if found {
+		if found || postponed {
 			delay = busyPassInterval
 		}
 		if core.Sleep(f.collector.core.Context(), min(delay, max(f.collector.opts.TombstoneAge, busyPassInterval))) != nil {
@@ -176,12 +177,17 @@ func (f *tombstoneGC) run() {
 	}
 }
 
+// mayCollect reports whether this node is a member that has nothing left to do for a ring change.
+func mayCollect(st *core.RingState) bool {
+	return st != nil && st.Member && st.Purged() && !st.Placement.Configuration().Joint()
+}
+
 // pass examines the cells that have changed or become due since the last pass, or all cells if it cannot tell
 // which those are. It reports whether it collected any tombstones.
 func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 	c := f.collector
 	st := c.core.State()
-	if st == nil || !st.Member || !st.Purged() || st.Placement.Configuration().Joint() {
+	if !mayCollect(st) {
 		return false, nil
 	}
 	end := c.core.Store.LogEnd()
@@ -290,7 +296,12 @@ func (f *tombstoneGC) due(st *core.RingState, t tombstone.Deletion, age time.Dur
 	for _, o := range g.Owners() {
 		if !f.collector.core.Peers.Usable(o) {
 			f.awaited[o] = true
-			return false // and it takes no slot in sightings from collectable ones
+			// It goes on aging, or an owner that keeps failing would prevent all collection. Half of the slots are left to
+			// collectable tombstones.
+			if len(f.sightings) < f.capacity/2 {
+				f.age(t)
+			}
+			return false
 		}
 	}
 	return f.age(t) >= time.Duration(i+1)*age

@@ -125,7 +125,7 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 		s.txns.EndPass()
 		s.tombstoneGC.endPass()
 	}
-	if !st.Purged() || st.Placement.Configuration().Joint() {
+	if !mayCollect(st) {
 		return false, finishErr
 	}
 	_, err = s.tombstoneGC.forget(ctx, st, old)
