@@ -82,20 +82,27 @@ func TestStop(t *testing.T) {
 	}
 }
 
-func TestStopWaitsForTheRestOfAHealingPartition(t *testing.T) {
-	r := newFlooredRing(t, "d1 d2 r1 s1 s2 s3 s4", 3)
-	set(r.silent, "d1 d2", true)
-	set(r.stopping, "s1 s2 s3 s4", true)
-	r.stop("")
-	view := StopView{Answers: r.PollProgress(r.Current()), Stopped: map[ring.ID]bool{}}
-	_, wait := r.driver.JudgeStop(r, r.Current(), view)
-	require.True(t, wait)
+func TestStopWaitsForSilentMembersDespiteAQuorum(t *testing.T) {
+	for name, members := range map[string]string{
+		"a partition has healed in part":             "d1 d2 r1 s1 s2 s3 s4",
+		"those that stop are a quorum by themselves": "d1 d2 s1 s2 s3 s4",
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newFlooredRing(t, members, 3)
+			set(r.silent, "d1 d2", true)
+			set(r.stopping, "s1 s2 s3 s4", true)
+			r.stop("")
+			view := StopView{Answers: r.PollProgress(r.Current()), Stopped: map[ring.ID]bool{}}
+			_, wait := r.driver.JudgeStop(r, r.Current(), view)
+			require.True(t, wait)
 
-	for _, id := range r.ids("d1 d2") {
-		view.Stopped[id] = true
+			for _, id := range r.ids("d1 d2") {
+				view.Stopped[id] = true
+			}
+			_, wait = r.driver.JudgeStop(r, r.Current(), view)
+			require.False(t, wait, "members that have said that they stop will not return")
+		})
 	}
-	_, wait = r.driver.JudgeStop(r, r.Current(), view)
-	require.False(t, wait, "members that have said that they stop will not return")
 }
 
 func TestLastMemberInMemoryWaitsForJoiner(t *testing.T) {

@@ -60,9 +60,9 @@ func (d *Driver) JudgeStop(r Ring, conf *ring.Configuration, view StopView) (cos
 	if slices.Contains(plan.Remove, d.Self) {
 		return cost, true
 	}
-	// A partition may have healed only in part. The members that are still silent may be those that the rest needs.
+	// A quorum does not rule out a partition. The members that are silent may be those that keep running.
 	isSilent := func(m ring.Member) bool { return !answers(m) && !view.Stopped[m.ID] }
-	if !harmless && slices.ContainsFunc(conf.All(), stays) && p.awaitsQuorum(isSilent) {
+	if !harmless && p.awaitsQuorum(isSilent) {
 		return cost, true
 	}
 	return cost, !harmless && (len(plan.Remove) > 0 && floorHolds(ruleAwaitChange) || view.Outsiders && floorHolds(ruleAwaitJoiner))
