@@ -10,8 +10,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
-// allowedGrowth is how far a figure's peak in the last third of a run may exceed that in the second. The first fills the ring.
-const allowedGrowth = 1.5
+// allowedGrowth is how far a figure's peak in the last third of a run may exceed its earlier peak. Steady growth from nothing
+// gives 1.5.
+const allowedGrowth = 1.2
 
 // A footprint holds figures that must not grow with the number of rollouts. Each is the largest of any copy.
 type footprint map[string]int64
@@ -66,6 +67,6 @@ func requireLevel(t *testing.T, run []footprint) {
 	}
 	for name, last := range thirds[2] {
 		t.Logf("%s, at most, in each third: %d, %d, %d", name, thirds[0][name], thirds[1][name], last)
-		assert.LessOrEqual(t, float64(last), allowedGrowth*float64(thirds[1][name]), name)
+		assert.LessOrEqual(t, float64(last), allowedGrowth*float64(max(thirds[0][name], thirds[1][name])), name)
 	}
 }
