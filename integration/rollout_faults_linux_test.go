@@ -35,7 +35,8 @@ func newFaults(d *deployment, step func(string, func())) *deploymentFaults {
 	return &deploymentFaults{d, step, rand.New(rand.NewPCG(seed, 0))}
 }
 
-// injectUntil injects faults until the given time.
+// injectUntil injects faults until the given time. Each is followed by a pause of the same length, because a ring
+// keeps the records of deleted keys while a member is away.
 func (f *deploymentFaults) injectUntil(end time.Time) {
 	kinds := []struct {
 		name       string
@@ -58,6 +59,7 @@ func (f *deploymentFaults) injectUntil(end time.Time) {
 		}
 		lasts := min(time.Duration(f.rng.Int64N(int64(longestFault))), time.Until(end)).Round(time.Second) + time.Second
 		f.step(fmt.Sprintf("%s %v of %d for %v", kind.name, victims, len(pods), lasts), func() { kind.inject(victims, lasts) })
+		time.Sleep(min(lasts, time.Until(end)))
 	}
 }
 
