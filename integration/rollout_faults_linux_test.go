@@ -51,6 +51,7 @@ func (f *deploymentFaults) injectUntil(end time.Time) {
 		{"cut all links between", true, f.blackOut},
 	}
 	for time.Until(end) > 0 {
+		f.awaitRemovals()
 		pods := f.serving()
 		f.rng.Shuffle(len(pods), func(i, j int) { pods[i], pods[j] = pods[j], pods[i] })
 		kind, victims := kinds[f.rng.IntN(len(kinds))], pods
@@ -61,6 +62,20 @@ func (f *deploymentFaults) injectUntil(end time.Time) {
 		f.step(fmt.Sprintf("%s %v of %d for %v", kind.name, victims, len(pods), lasts), func() { kind.inject(victims, lasts) })
 		time.Sleep(min(lasts, time.Until(end)))
 	}
+}
+
+// awaitRemovals waits until the ring has removed the copies that were killed. Until then, they count against its quorum.
+func (f *deploymentFaults) awaitRemovals() {
+	p := f.anyServing()
+	store := f.store(func() *pod { return p })
+	defer store.Close()
+	f.await(p, "to have only running members", func(ctx context.Context) error {
+		ring, err := store.Ring(ctx)
+		if err == nil && (ring.Joint || len(ring.Members) != len(f.serving())) {
+			return fmt.Errorf("the ring is %+v", ring)
+		}
+		return err
+	})
 }
 
 // crashAndRestart keeps the names, addresses and volumes, as when a container restarts.
