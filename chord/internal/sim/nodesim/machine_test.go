@@ -212,7 +212,9 @@ func (p *process) config() chord.Config {
 		cfg.MaxRingLevel, cfg.RestoredDisks = p.heldLevel, w.restoredDisks
 	}
 	wall := func() time.Time { return time.Now().Add(p.skew + w.timeError) }
-	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.baseLevel, p.level, p.onMessage, p.onVote)
+	unlimited := func() (uint64, bool) { return 0, false } // The machine's free memory would differ between two runs of a seed.
+	e := env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall, FreeMemory: unlimited}
+	return cfg.Simulated(e, p.baseLevel, p.level, p.onMessage, p.onVote)
 }
 
 func (p *process) onMessage(m register.Message) {
