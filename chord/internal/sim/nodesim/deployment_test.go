@@ -105,21 +105,25 @@ func (d *deployment) resize() {
 	}
 	d.logf("PHASE size %d", size)
 	if d.abrupt() && d.size > size {
-		time.Sleep(killInterval) // A rollout with a surge ends with a kill.
+		d.pauseAfterKill() // A rollout with a surge ends with a kill.
 	}
 	for d.abrupt() && d.size > size {
 		d.size--
 		d.converge(deployBound)
-		time.Sleep(killInterval)
-		if d.partitioned { // The ring cannot shrink while a partition takes the rest of its quorum.
-			d.await("progress", recoveryBound, d.settled)
-		}
+		d.pauseAfterKill()
 	}
 	before, together := d.configuration(), d.size > size && d.drain < 100*ms && !d.partitioned
 	d.size = size
 	d.converge(deployBound)
 	if after := d.configuration(); together && after.Epoch > before.Epoch+2 {
 		d.failf("cost", "copies that stopped together took from epoch %d to %d to leave", before.Epoch, after.Epoch)
+	}
+}
+
+func (d *deployment) pauseAfterKill() {
+	time.Sleep(killInterval)
+	if d.partitioned { // The ring cannot shrink while a partition takes the rest of its quorum.
+		d.await("progress", recoveryBound, d.settled)
 	}
 }
 
