@@ -112,7 +112,10 @@ func (d *deployment) resize() {
 		d.converge(deployBound)
 		d.pauseAfterKill()
 	}
-	before, together := d.configuration(), d.size > size && d.drain < 100*ms && !d.partitioned
+	before := d.configuration()
+	// A change can admit a joiner just as it stops, and must then be rolled back.
+	hasJoiners := len(before.All()) < d.size
+	together := d.size > size && d.drain < 100*ms && !d.partitioned && !hasJoiners
 	d.size = size
 	d.converge(deployBound)
 	if after := d.configuration(); together && after.Epoch > before.Epoch+2 {
