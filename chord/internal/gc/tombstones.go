@@ -45,6 +45,8 @@ type tombstoneGC struct {
 	// sightings holds the tombstones seen so far, up to capacity.
 	sightings map[tombstone.Deletion]sighting
 	capacity  int
+	// blocked counts the sightings that this pass has made of tombstones with an owner that is down.
+	blocked int
 	// overflowed is set if this pass saw tombstones that did not fit in sightings, and prevOverflowed if
 	// the previous pass did.
 	overflowed, prevOverflowed bool
@@ -98,6 +100,7 @@ func (f *tombstoneGC) endPass() {
 		}
 	}
 	f.passes++
+	f.blocked = 0
 	f.overflowed, f.prevOverflowed = false, f.overflowed
 }
 
@@ -298,7 +301,8 @@ func (f *tombstoneGC) due(st *core.RingState, t tombstone.Deletion, age time.Dur
 			f.awaited[o] = true
 			// It goes on aging, or an owner that keeps failing would prevent all collection. Half of the slots are left to
 			// collectable tombstones.
-			if len(f.sightings) < f.capacity/2 {
+			if f.blocked < f.capacity/2 {
+				f.blocked++
 				f.age(t)
 			}
 			return false

@@ -78,6 +78,10 @@ func TestTombstonesAreNotExaminedWhileAnOwnerIsDown(t *testing.T) {
 	require.Empty(t, keys)
 	require.Equal(t, map[ring.Node]bool{down.ID.Node(): true}, f.awaited)
 
+	f.capacity = 2
+	passAndList(t, f)
+	require.Len(t, f.sightings, 1, "a tombstone goes on aging in the last of its slots")
+
 	f.awaited[n.Core.ID.Node()] = true
 	_, known = peekCandidates(t, f)
 	require.False(t, known, "an awaited owner is up")
