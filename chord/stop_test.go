@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -110,6 +111,30 @@ func TestStopFailsIfTheOthersMayNotKnowOfIt(t *testing.T) {
 		})
 		require.ErrorContains(t, stopAndClose(t, copies[0]), "may not know that this one has left")
 		require.False(t, copies[0].Left(), "it keeps its directory")
+	})
+}
+
+// The first copy to stop takes the silent members out of the ring, which then has only copies that are about to stop.
+func TestStopWaitsForCopiesThatAPartitionHasRemoved(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 6, func(*Config) {})
+		awaitCopies(t, copies)
+		put(t, copies[0].Node(), "key", "value")
+		healed := time.Now().Add(15 * time.Second)
+		stays := func(name string) bool { return name == "copy4" || name == "copy5" }
+		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+			return ringtest.LinkDelay, stays(p.From) == stays(p.To) || time.Now().After(healed)
+		})
+		require.NoError(t, stopAndClose(t, copies[0]))
+		require.Equal(t, 3, copies[1].Health().Members)
+		var stops sync.WaitGroup
+		for _, c := range copies[1:4] {
+			stops.Go(func() { assert.NoError(t, stopAndClose(t, c)) })
+		}
+		stops.Wait()
+		require.Eventually(t, func() bool { return copies[5].Health().Ready() }, time.Minute, 50*time.Millisecond)
+		require.Equal(t, "value", get(t, copies[5].Node(), "key"))
 	})
 }
 

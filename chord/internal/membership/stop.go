@@ -93,11 +93,12 @@ func (s *stop) mustWait(ctx context.Context) bool {
 	return wait || behind || gathering && (othersStop || cost != reconfig.CostsNothing && len(conf.All()) > 1)
 }
 
-// hasOutsiders reports whether gossip knows a running node that could be a member of conf, and is not.
+// hasOutsiders reports whether gossip knows a node that could be a member of conf, and is not. One that seems dead
+// counts too, because a partition may have got it removed.
 func (r *Reconfigurer) hasOutsiders(conf *ring.Configuration) bool {
 	return slices.ContainsFunc(r.core.Gossip.Members(), func(n gossip.Node) bool {
 		_, member := conf.Member(n.ID)
-		return !member && n.ID != r.core.ID && n.Role == gossip.RoleMember && n.State == gossip.Alive
+		return !member && n.ID != r.core.ID && n.Role == gossip.RoleMember && n.State != gossip.Left
 	})
 }
 

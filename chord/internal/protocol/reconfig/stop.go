@@ -25,8 +25,8 @@ type StopView struct {
 	Answers map[ring.ID]MemberProgress
 	// Stopped holds the members that have said, in this poll or an earlier one, that they are stopping.
 	Stopped map[ring.ID]bool
-	// Outsiders is set if nodes run that could be members, and are not. They are joining, or have left and have yet to
-	// confirm that.
+	// Outsiders is set if nodes may be running that could be members, and are not. They are joining, have left and have yet
+	// to confirm that, or were removed while they were cut off.
 	Outsiders bool
 }
 
