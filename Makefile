@@ -60,7 +60,7 @@ clean: ## Remove build output, and the results of release-check
 
 # The tests of these packages are about the manual, the packaging, the examples, the simulations and the test tools.
 TOOLING = ./$(PACKAGING) ./docs% ./examples/% ./integration/% ./chord/internal/sim/% ./internal/host/hostsim \
-	$(addprefix ./internal/testutil/,affected fuzzseed history measure runchecks)
+	$(addprefix ./internal/testutil/,affected archtest fuzzseed history measure runchecks)
 
 # The packages that take longest start first. Several mostly wait, so more packages run at once than there are cores.
 FIRST    = ./chord ./plugin ./plugin/plugintest ./agent/command ./backend/hosting ./mesh
