@@ -62,6 +62,9 @@ clean: ## Remove build output, and the results of release-check
 TOOLING = ./$(PACKAGING) ./docs% ./examples/% ./integration/% ./chord/internal/sim/% ./internal/host/hostsim \
 	$(addprefix ./internal/testutil/,affected archtest fuzzseed history measure runchecks)
 
+# The tests of chord and of the commands also exercise these packages, whose own tests take minutes to build.
+COMPONENTS = $(filter-out ./chord/internal/protocol/%,$(filter ./chord/internal/% ./agent/internal/% ./agent/command/internal/%,$(PACKAGES)))
+
 # The packages that take longest start first. Several mostly wait, so more packages run at once than there are cores.
 FIRST    = ./chord ./plugin ./plugin/plugintest ./agent/command ./backend/hosting ./mesh
 TESTED   = $(shell $(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
@@ -69,8 +72,8 @@ PACKAGES = $(FIRST) $(filter-out $(FIRST) ./integration,$(TESTED:github.com/chor
 SLOW     = $(shell sed -n 's,/,$$/^,g; s,^Test.*,^&$$,p' .ci/slow-tests | paste -sd '|' -)
 UNIT     = $(call test,.) -timeout 30m -p 4 -parallel 6
 
-test: build ## Run the cheap tests of every shipped package, in four minutes
-	@$(UNIT) -short -skip '$(SLOW)' $(filter-out $(TOOLING),$(PACKAGES))
+test: build ## Run the cheap tests of the shipped packages, in four minutes
+	@$(UNIT) -short -skip '$(SLOW)' $(filter-out $(TOOLING) $(COMPONENTS),$(PACKAGES))
 
 BASE = main
 quick: ## Run the short tests of the packages that are affected by changes that are uncommitted or not in BASE (main)

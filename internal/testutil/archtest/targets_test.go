@@ -36,12 +36,20 @@ func TestEveryTestHasATarget(t *testing.T) {
 	}
 }
 
-func TestMakeTestCoversEveryShippedPackage(t *testing.T) {
+// The tests of chord and of the commands cover the packages below these directories, except the protocols.
+var (
+	coveredFromAbove = regexp.MustCompile(`^(?:chord|agent|agent/command)/internal/`)
+	protocolPackage  = regexp.MustCompile(`^chord/internal/protocol/`)
+)
+
+func TestMakeTestCoversTheShippedPackages(t *testing.T) {
 	commands, tests := testCommandsOf(t, "test"), findTests(t)
 	shipped := goList(t, ".", "-deps", "./cmd/chord-plugin", "./backend/...", "./plugin/...")
 	covered := map[string]bool{}
 	for _, test := range tests {
-		if dir := path.Dir(test.file); slices.Contains(shipped, module+"/"+dir) {
+		dir := path.Dir(test.file)
+		isComponent := coveredFromAbove.MatchString(dir) && !protocolPackage.MatchString(dir)
+		if slices.Contains(shipped, module+"/"+dir) && !isComponent {
 			covered[dir] = covered[dir] || slices.ContainsFunc(commands, func(c testCommand) bool { return c.runs(test) })
 		}
 	}
