@@ -167,11 +167,9 @@ var comparisons = []struct {
 		postgres: "<old> ok ok <old> [a] committed",
 		run:      func(p *probe) { p.overtake(p.active) },
 	},
-	// A standby has no old versions, so a read fails if it would not fit the earlier ones.
 	{
 		name:     "a snapshot at a standby",
 		postgres: "<old> ok ok <old> [a] committed",
-		socket:   "<old> ok ok <old> conflict committed",
 		run:      func(p *probe) { p.overtake(p.standby) },
 	},
 	// In these three, PostgreSQL has snapshot isolation. The socket is serializable, and validates reads at the commit.
