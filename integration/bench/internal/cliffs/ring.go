@@ -77,7 +77,10 @@ func (r *ring) stopLast() error {
 
 func (r *ring) close() (err error) {
 	for len(r.nodes) > 0 {
-		err = errors.Join(err, r.stopLast())
+		stopErr := r.stopLast()
+		if backend.CodeOf(stopErr) != backend.NoQuorum { // One of these stops takes the quorum from the rest.
+			err = errors.Join(err, stopErr)
+		}
 	}
 	return err
 }
