@@ -51,6 +51,10 @@ func (d *Driver) reapAfter(member ring.ID) time.Duration {
 // stays reports whether a member or a joiner will still be running after the change.
 func (p *planner) stays(m ring.Member) bool { return p.up(m) && !p.stopping[m.ID] }
 
+// isAbsent reports whether a member has not answered a poll that a quorum has. Without a quorum, this member may be the one that
+// is cut off, and would remove a live member in place of a dead one.
+func (p *planner) isAbsent(m ring.Member) bool { return p.polled && !p.up(m) && p.conf.Covers(p.up) }
+
 // removeStopping adds to a plan the stopping members that can leave, and the absent ones without which the result would
 // be safer. It adds none if those that stay would have no quorum anyway, as when the whole service stops.
 func (p *planner) removeStopping(plan *ring.Plan) {
@@ -74,7 +78,7 @@ func (p *planner) removeStopping(plan *ring.Plan) {
 		return
 	}
 	dropEach(func(m ring.Member) bool {
-		absent := !p.up(m) && (p.hurries(m.ID) || p.env.InMemory(m.ID))
+		absent := p.isAbsent(m) && (p.hurries(m.ID) || p.env.InMemory(m.ID))
 		return absent && rest.Margin(p.stays) <= 0 && (p.isAboveFloor(&rest, m) || p.mustShrink(&rest))
 	})
 	dropEach(func(m ring.Member) bool { return stops(m) && p.mustShrink(&rest) })
@@ -102,7 +106,7 @@ func (p *planner) mustShrink(side *ring.Side) bool {
 
 // replacesAtOnce reports whether a joiner may take the place of a member without waiting for ReplaceAfter.
 func (p *planner) replacesAtOnce(m ring.Member) bool {
-	return p.hurries(m.ID) && p.polled && !p.up(m) && floorHolds(ruleReplace)
+	return p.hurries(m.ID) && p.isAbsent(m) && floorHolds(ruleReplace)
 }
 
 // reapsAtOnce reports whether a side cannot survive another failure, but could without its dead members. The loss of a

@@ -128,6 +128,19 @@ func TestJoinerReplacesSilentMemberOnlyWithFloor(t *testing.T) {
 	}
 }
 
+// A member that is cut off cannot tell which of the others is dead, and its proposal may succeed once the partition has healed.
+func TestMemberWithoutAQuorumReplacesNobody(t *testing.T) {
+	r := newFlooredRing(t, "c1 d1 r1", 3)
+	set(r.silent, "c1 d1", true)
+	r.joinWithoutZone("n1")
+	r.run(3 * stepInterval)
+	require.Equal(t, "cdr", r.kinds())
+
+	r.silent["c1"] = false
+	r.run(3 * stepInterval)
+	require.Equal(t, "cnr", r.kinds())
+}
+
 func TestReapingWithFloor(t *testing.T) {
 	for _, c := range []struct {
 		members, down string
