@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
@@ -20,15 +21,19 @@ func openWithClient(t *testing.T) (members []*member, client *member) {
 	return nodes[:3], nodes[3]
 }
 
-// Only the members know of the newer fence. The client knows of the earlier one, so it does not check the lock itself.
+// Only the members know of the newer fence. The client knows of the earlier one, and relies on it because it is a server's. It
+// would otherwise check the lock itself.
 func forwardedCommitKeepsFence(t *testing.T) {
 	members, client := openWithClient(t)
-	for _, m := range members {
-		m.learnFence()
+	learn := func(m *member, token uint64) {
+		entry := register.FenceEntry{Key: ringkeys.HostLock, Try: register.Attempt{Token: token, Number: 1}}
+		require.NoError(t, m.fencing.MergeTable(fencing.Table{register.AppendFenceEntry(nil, &entry)}))
 	}
-	outdated := backend.Fence{Key: testFence.Key, Token: testFence.Try.Token - 1}
-	earlier := register.FenceEntry{Key: outdated.Key, Try: register.Attempt{Token: outdated.Token, Number: 1}}
-	require.NoError(t, client.fencing.MergeTable(fencing.Table{register.AppendFenceEntry(nil, &earlier)}))
+	outdated := backend.Fence{Key: ringkeys.HostLock, Token: 6}
+	for _, m := range members {
+		learn(m, outdated.Token+1)
+	}
+	learn(client, outdated.Token)
 	tx, err := client.kv.Begin(client.ctx, backend.TxOptions{})
 	require.NoError(t, err)
 	for _, key := range []string{"a", "b"} {
