@@ -67,12 +67,27 @@ func (c *client) submitOrVote(n *node, in input, ch register.Change, timeout tim
 	s, call := c.sim, c.sim.kernel.Now
 	if n.canVote() && ch.Kind != register.Pop && s.kernel.Chance(s.votes.share) {
 		c.vote(n, in, ch, timeout, again)
+		if in.kind == opPut && len(ch.Fences) == 0 && s.kernel.Chance(burstChance) {
+			c.burst(n, in.key, timeout)
+		}
 		return 0
 	}
 	return n.submit(in.key, ch, timeout, func(res register.Result) {
 		c.changed(in, call, res)
 		again()
 	})
+}
+
+// burstChance is how often a put that is a vote begins a burst.
+const burstChance = 0.5
+
+// burst makes two more puts of a key whose vote is open, so that they wait for it, and may then share one.
+func (c *client) burst(n *node, key string, timeout time.Duration) {
+	for i := 0; i < 2 && n.canVote(); i++ {
+		c.sim.nextData++
+		in := input{kind: opPut, key: key, data: c.sim.nextData}
+		c.vote(n, in, register.Change{Kind: register.Put, Data: encodeData(in.data)}, timeout, func() {})
+	}
 }
 
 // vote makes a write as a batch, which may also read another key or need a session.
