@@ -82,7 +82,6 @@ func (w *world) evict() {
 	for _, s := range w.running() {
 		if e != nil && e.Session != "" && s.name == string(e.Value) {
 			s.evicted.Store(true)
-			w.lastEvicted.Store(s.role.Load())
 			w.afflict(s, deaf, w.upTo(2*time.Second))
 			_ = w.storage.DestroySession(w.ctx, e.Session)
 		}
