@@ -256,6 +256,7 @@ func (w *socketWorld) mix() {
 			waking.Go(func() {
 				w.wait(w.upTo(25 * time.Second))
 				h.process.wake()
+				w.wait(pghost.RenewInterval) // A lock that was granted during the pause can expire before its first renewal.
 			})
 		})
 }
