@@ -37,7 +37,7 @@ func TestHungAgent(t *testing.T) {
 		f.ok(f.active(old), http.MethodPost, "auth/token/revoke", object{"token": token})
 		require.False(t, f.honors(old, token), "%s has revoked the token", next.Name)
 		f.restartKilledAgent(old)
-		f.awaitNamed(next)
+		f.awaitNamed(f.active(old)) // OpenBao 2.7 can step down again right after a silent failure.
 	}
 	require.Less(t, best, longestExpiry)
 }
