@@ -74,8 +74,9 @@ model: need-spin need-gcc ## Check the Spin model of votes, with and without eac
 mutations: ## Disable each rule of the ring's protocols and each barrier in turn, and check that a test fails
 	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./chord/internal/sim/ringsim ./chord/internal/sim/txnsim ./chord/internal/protocol/vote ./internal/backup/increment
 
-FLOOR_RULES = stayput,nofloor,onebyone,latereplace,latereap,earlyready,stopinchange,stopbeforejoin,stopapart
-deploy-mutations: ## Disable each rule of a ring with a floor in turn, and check that one of 200 simulated deployments fails
+# Too few seeds reach the rule earlyready. TestReapingWithFloor checks it.
+FLOOR_RULES = stayput,nofloor,onebyone,latereplace,latereap,stopinchange,stopbeforejoin,stopapart
+deploy-mutations: ## Disable rules of a ring with a floor in turn, and check that one of 200 simulated deployments fails
 	$(MAKE) sim-deploy SEEDS=200 SEED=1 ARGS='-rules $(FLOOR_RULES)'
 
 sim-full: ## Run 300 seeds of each scenario of ringsim, and 500 of txnsim
