@@ -40,7 +40,7 @@ func (r *role) write() {
 		c.failf("safety", "%v has succeeded, although its server had read a write that was then reverted", w)
 	}
 	if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), errRefused.Message) {
-		c.failf("safety", "%v has been refused, and its server is still active", w)
+		r.background.Go(func() { r.judgeRefusal(w) })
 	}
 	w.markSent()
 	c.cfg.Logf("%v after reading %v: %v", w, w.reads, err)
@@ -74,6 +74,14 @@ func (r *role) recordRefusal(w *write, err error) {
 		r.c.mu.Lock()
 		defer r.c.mu.Unlock()
 		w.refusal = err
+	}
+}
+
+// judgeRefusal requires that a server loses its lock if it is told of the storage's refusal. Another write may have ended the
+// term at the same moment.
+func (r *role) judgeRefusal(w *write) {
+	if wait(r.ctx, slack) && r.holds() {
+		r.c.failf("safety", "%v has been refused, and its server is still active", w)
 	}
 }
 
