@@ -15,6 +15,9 @@ const maxRechecked = 32
 
 // A checkedTx is the source of a transaction that reads from the storage, and fails a read that does not form one
 // snapshot with the earlier ones. See Store.BeginSnapshot.
+//
+// If the store has got a view since the first read, each further read must agree with that. The holder may now revert a write,
+// which the storage shows in the meantime, and the view never does.
 type checkedTx struct {
 	*storageTx
 	// entries and lists are what the transaction has read. An entry is nil for a missing key.
@@ -36,6 +39,10 @@ func (t *checkedTx) get(ctx context.Context, key string) (*backend.Entry, error)
 	if err != nil {
 		return nil, err
 	}
+	view := t.s.view(ctx)
+	if view != nil && !sameValue(e, entryIn(view, key)) {
+		return nil, errChanged(key)
+	}
 	t.entries[key] = e.Clone()
 	if err := t.check(ctx); err != nil {
 		delete(t.entries, key)
@@ -50,7 +57,13 @@ func (t *checkedTx) list(ctx context.Context, q backend.ListQuery) (*backend.Lis
 	if err != nil || len(t.writes.latest) > 0 {
 		return r, err
 	}
-	t.lists = append(t.lists, viewListing{q: q, items: slices.Clone(r.Items)})
+	listing := []viewListing{{q: q, items: slices.Clone(r.Items)}}
+	if view := t.s.view(ctx); view != nil {
+		if err := checkListings(listing, view); err != nil {
+			return nil, err
+		}
+	}
+	t.lists = append(t.lists, listing...)
 	if err := t.check(ctx); err != nil {
 		return nil, err
 	}

@@ -91,3 +91,24 @@ func TestLongSnapshotTakesLinearTime(t *testing.T) {
 	}
 	require.LessOrEqual(t, b.count, maxRechecked)
 }
+
+// Whatever the storage has and the view lacks may be a write that is about to be reverted.
+func TestSnapshotYieldsToALaterView(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		tx := s.BeginSnapshot(false)
+		defer tx.Rollback(t.Context())
+		_, err := tx.Get(t.Context(), "first")
+		require.NoError(t, err)
+		lead(t, s)
+		require.NoError(t, put(t, s, "answered", "value"))
+		require.True(t, s.catchUp(t.Context()))
+
+		write(t, f, "folder/undecided")
+		_, err = tx.Get(t.Context(), "answered")
+		require.NoError(t, err)
+		_, err = tx.Get(t.Context(), "folder/undecided")
+		require.ErrorIs(t, err, backend.ErrTxnConflict)
+		_, err = tx.List(t.Context(), Query("folder/", "", 0))
+		require.ErrorIs(t, err, backend.ErrTxnConflict)
+	})
+}
