@@ -16,8 +16,8 @@ const maxRechecked = 32
 // A checkedTx is the source of a transaction that reads from the storage, and fails a read that does not form one
 // snapshot with the earlier ones. See Store.BeginSnapshot.
 //
-// If the store has got a view since the first read, each further read must agree with that. The holder may now revert a write,
-// which the storage shows in the meantime, and the view never does.
+// If the store has got a view since the first read, each further read must agree with that, except a listing after the
+// transaction's own write. The holder may now revert a write, which the storage shows in the meantime, and the view never does.
 type checkedTx struct {
 	*storageTx
 	// entries and lists are what the transaction has read. An entry is nil for a missing key.
