@@ -143,17 +143,39 @@ func TestServiceStopsPromptly(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
 		copies := startCopies(t, nil, 5, func(*Config) {})
 		awaitCopies(t, copies)
-		began := time.Now()
-		errs := make([]error, len(copies))
-		var stops sync.WaitGroup
-		for i, c := range copies {
-			stops.Go(func() { errs[i] = stopAndClose(t, c) })
-			require.NoError(t, core.Sleep(t.Context(), 15*time.Millisecond))
-		}
-		stops.Wait()
-		require.Equal(t, make([]error, len(copies)), errs)
-		require.Less(t, time.Since(began), 2*time.Second)
+		requirePromptStop(t, copies)
 	})
+}
+
+// Gossip remembers a dead copy for a day.
+func TestServiceStopsPromptlyLongAfterACrash(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 4, func(*Config) {})
+		awaitCopies(t, copies)
+		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+			return ringtest.LinkDelay, p.From != "copy3" && p.To != "copy3"
+		})
+		require.NoError(t, copies[3].Close())
+		require.NoError(t, core.Sleep(t.Context(), 3*time.Minute))
+		awaitCopies(t, copies[:3])
+		requirePromptStop(t, copies[:3])
+	})
+}
+
+// requirePromptStop stops all copies at almost the same time.
+func requirePromptStop(t *testing.T, copies []*Instance) {
+	t.Helper()
+	began := time.Now()
+	errs := make([]error, len(copies))
+	var stops sync.WaitGroup
+	for i, c := range copies {
+		stops.Go(func() { errs[i] = stopAndClose(t, c) })
+		require.NoError(t, core.Sleep(t.Context(), 15*time.Millisecond))
+	}
+	stops.Wait()
+	require.Equal(t, make([]error, len(copies)), errs)
+	require.Less(t, time.Since(began), 2*time.Second)
 }
 
 // The seeds may name only some machines. If those stop together, all of them leave the ring.

@@ -207,6 +207,16 @@ func (g *Gossip) Members() []Node {
 	return g.table.list(&g.self)
 }
 
+// GoneFor returns how long a node has been dead or has left, or 0 if it is live or unknown.
+func (g *Gossip) GoneFor(id ring.ID) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if e, ok := g.table.nodes[id]; ok && e.State.gone() {
+		return time.Since(e.changed)
+	}
+	return 0
+}
+
 // Returning returns the restarted nodes that Members does not list yet, because their previous incarnation
 // has stopped responding but has not been declared dead.
 func (g *Gossip) Returning() []Node {

@@ -18,6 +18,10 @@ import (
 // stopPatience is how long a stopping member waits while nothing advances. It fits into the usual grace of 30 seconds.
 const stopPatience = 20 * time.Second
 
+// outsiderSilence is how long a dead node that is not a member can delay a stop. A partition that has lasted longer is
+// unlikely to heal within stopPatience.
+const outsiderSilence = 2 * time.Minute
+
 // Stop prepares this member for its stop, as reconfig.Driver.JudgeStop advises. It waits as long as a ring change advances,
 // and reports whether the member has left the ring. Its error says that the stop costs the quorum or data.
 func (r *Reconfigurer) Stop(ctx context.Context) (left bool, err error) {
@@ -93,12 +97,13 @@ func (s *stop) mustWait(ctx context.Context) bool {
 	return wait || behind || gathering && (othersStop || cost != reconfig.CostsNothing && len(conf.All()) > 1)
 }
 
-// hasOutsiders reports whether gossip knows a node that could be a member of conf, and is not. One that seems dead
-// counts too, because a partition may have got it removed.
+// hasOutsiders reports whether gossip knows a node that could be a member of conf, and is not. One that has seemed
+// dead only for a short time counts too, because a partition may have got it removed.
 func (r *Reconfigurer) hasOutsiders(conf *ring.Configuration) bool {
 	return slices.ContainsFunc(r.core.Gossip.Members(), func(n gossip.Node) bool {
 		_, member := conf.Member(n.ID)
-		return !member && n.ID != r.core.ID && n.Role == gossip.RoleMember && n.State != gossip.Left
+		return !member && n.ID != r.core.ID && n.Role == gossip.RoleMember && n.State != gossip.Left &&
+			r.core.Gossip.GoneFor(n.ID) < outsiderSilence
 	})
 }
 
