@@ -157,7 +157,12 @@ func (d *deployment) judgeCall() {
 		d.failf("progress", "no copy is ready")
 	}
 	p := pick(ready...)
-	err := errOf(p.proc.node.Put(within(deployCallBound), "probe/"+string(rune('a'+rand.N(26))), nil, backend.PutOptions{}))
+	ctx, key, before := within(deployCallBound), "probe/"+string(rune('a'+rand.N(26))), d.configuration()
+	err := errOf(p.proc.node.Put(ctx, key, nil, backend.PutOptions{}))
+	// A ring change raises the owners' floors, so a put that they reject cannot rule out that its new key came and went.
+	if backend.CodeOf(err) == backend.UnknownOutcome && (before.Joint() || d.configuration().Epoch > before.Epoch) {
+		err = errOf(p.proc.node.Put(ctx, key, nil, backend.PutOptions{}))
+	}
 	if err != nil && !p.terminating {
 		d.failf("progress", "a put at %s has failed: %v", p, err)
 	}
