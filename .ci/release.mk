@@ -84,7 +84,7 @@ sim-full: ## Run 300 seeds of each scenario of ringsim, and 500 of txnsim
 	$(call test,.) -timeout 60m ./chord/internal/sim/txnsim -args -seeds=500
 
 race-rest: need-gcc ## Run the tests of all shipped packages under the race detector
-	$(call test,.) -race -cpu 1 -timeout 90m ./chord
+	$(call test,.) -race -cpu 1 -parallel 1 -timeout 90m ./chord
 	$(call test,.) -race -p 1 -parallel 1 -timeout 60m $(filter-out ./chord $(TOOLING),$(PACKAGES))
 
 FUZZTIME = 10s
